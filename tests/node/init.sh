@@ -66,6 +66,7 @@ create_network
     # This request needs both DNS and kube-proxy.
     wait_until kubectl --server=https://kubernetes.default.svc --request-timeout=3s get serviceaccount default
     start_add_ons
+    "$HERE/transfer-image.sh"
 } > /var/log/init.log
 echo "    the node is ready after $SECONDS s; logs are in $NODE_LOGS" >&2
 

@@ -107,6 +107,8 @@ push_images() {
     local name extensions=/usr/lib/x86_64-linux-gnu/xtables
     add_busybox
     push "$(pin --image busybox)"
+    add_transfer_programs
+    push "$(pin --image debian)"
     add redis-server "$PACKAGES/usr/bin/redis-check-rdb"
     push docker.io/library/redis:7
     add local-path-provisioner "$ALLOTMENT_KUBERNETES/local-path-provisioner"

@@ -21,6 +21,11 @@ add_busybox() {
     "$BUSYBOX" --list | grep --invert-match busybox | xargs -I{} ln -s /usr/bin/busybox "$DIR/files/bin/{}"
 }
 
+add_transfer_programs() {
+    mkdir -p "$DIR/files"
+    cp --archive "$NODE_ASSETS/../transfer-image/." "$DIR/files"
+}
+
 # Usage: blob MEDIA_TYPE
 # Stores the standard input, and prints its descriptor.
 blob() {

@@ -39,7 +39,7 @@ struct Coverage {
     reason: Option<&'static str>,
 }
 
-const COVERAGE: [Coverage; 13] = [
+const COVERAGE: [Coverage; 14] = [
     Coverage::in_tour(list::KUBERNETES, Source::Go(&go::NODE_COMPONENTS)),
     Coverage::in_tour(list::ETCD, Source::Go(&go::ETCD)),
     Coverage::in_tour(list::CONTAINERD, Source::Go(&go::CONTAINERD))
@@ -55,6 +55,8 @@ const COVERAGE: [Coverage; 13] = [
     ),
     Coverage::in_tour(BUSYBOX.pin, Source::Debian)
         .because("BusyBox is not a Go module, so Debian's package stands in."),
+    Coverage::new(list::DEBIAN.pin, Source::Debian, "snapshot_keeps_attributes_and_stops_only_pods_with_claims")
+        .because("The tests unpack the image's packages from Debian's archive."),
     Coverage::in_tour(list::KUBE_ROUTER.pin, Source::Go(&go::NETWORK_POLICIES))
         .because("The tests can download no later version as a Go module."),
     Coverage::in_tour(list::LOCAL_PATH_PROVISIONER.pin, Source::Go(&go::LOCAL_PATH_PROVISIONER)),

@@ -23,7 +23,7 @@ pub(crate) enum Requirement {
     Shellcheck,
     Registry,
     Promtool,
-    Busybox,
+    TransferImage,
     Nodejs,
     Browser,
     ReleaseLinters,
@@ -42,7 +42,7 @@ const KEYWORDS: [(Requirement, &[&str]); 10] = [
     (Requirement::Utilities, &["openssl", "xz"]),
     (Requirement::Registry, &["docker-registry"]),
     (Requirement::Promtool, &["promtool"]),
-    (Requirement::Busybox, &["busybox"]),
+    (Requirement::TransferImage, &["transfer image"]),
     (Requirement::Nodejs, &["node.js"]),
     (Requirement::PackagedKubernetes, &["two releases"]),
     (Requirement::Kubernetes, &["etcd", "kube-apiserver", "kubernetes"]),
@@ -91,7 +91,7 @@ impl Requirement {
             Self::Shellcheck => "ShellCheck",
             Self::Registry => "an OCI registry",
             Self::Promtool => "promtool",
-            Self::Busybox => "BusyBox",
+            Self::TransferImage => "the packages of the transfer image",
             Self::Nodejs => "Node.js and the OIDC issuer",
             Self::Browser => "Chromium",
             Self::ReleaseLinters => "cargo-deny and actionlint",
@@ -123,9 +123,7 @@ impl Requirement {
                 (apt || is_set("ALLOTMENT_REGISTRY"), "run `export ALLOTMENT_REGISTRY=/path/to/registry`".into())
             }
             Self::Promtool => (apt || is_set("PROMTOOL"), "run `export PROMTOOL=/path/to/promtool`".into()),
-            Self::Busybox => {
-                (apt || is_set("ALLOTMENT_BUSYBOX"), "run `export ALLOTMENT_BUSYBOX=/path/to/static/busybox`".into())
-            }
+            Self::TransferImage => (apt, "use Debian, or a distribution with its packages".into()),
             Self::Nodejs => {
                 (conda || (python && is_x86) || assets::nodejs::is_usable(), system::install_hint("nodejs npm"))
             }
@@ -166,7 +164,7 @@ impl Requirement {
             Self::Shellcheck => node::shellcheck().map(drop).map(none)?,
             Self::Registry => variable("ALLOTMENT_REGISTRY", packages::registry()?),
             Self::Promtool => variable("PROMTOOL", packages::promtool()?),
-            Self::Busybox => variable("ALLOTMENT_BUSYBOX", packages::busybox()?),
+            Self::TransferImage => variable("ALLOTMENT_TRANSFER_IMAGE", packages::transfer_image()?),
             Self::Nodejs => {
                 npm::Package::install(npm::OIDC)?;
                 npm::Package::install(npm::CONSOLE)?;

@@ -12,7 +12,7 @@ use anyhow::{Context as _, Result};
 
 use crate::artifacts::{self, Artifact};
 use crate::node::add_ons;
-use crate::requirements::Requirement::{self, Busybox, Clients, Kubelet, Kubernetes, Root, Utilities};
+use crate::requirements::Requirement::{self, Clients, Kubelet, Kubernetes, Root, TransferImage, Utilities};
 use crate::run::output;
 use crate::runner::{Job, Plan, Weight};
 
@@ -176,7 +176,7 @@ fn requirements(suite: &str, ignored: Option<&str>) -> Result<Vec<Requirement>> 
 
 /// Returns the usual programs, because the reason of a soak test says why it is slow. It must still name root.
 fn soak_requirements(reason: &str) -> Vec<Requirement> {
-    let mut requirements = vec![Clients, Utilities, Busybox, Kubernetes];
+    let mut requirements = vec![Clients, Utilities, TransferImage, Kubernetes];
     if Requirement::named_in(reason).is_ok_and(|named| named.contains(&Root)) {
         requirements.push(Root);
     }
@@ -300,7 +300,7 @@ mod tests {
     #[test]
     fn soak_test_needs_root_only_if_its_reason_names_it() {
         let needs_root = |reason| requirements(END_TO_END, Some(reason)).unwrap().contains(&Root);
-        assert!(needs_root("soak(slow): needs root and BusyBox"));
+        assert!(needs_root("soak(slow): needs root and the transfer image"));
         assert!(!needs_root("soak(slow): needs etcd"));
         assert!(!needs_root("soak(slow): takes minutes"));
     }

@@ -164,11 +164,16 @@ pub struct HostConfigSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1024))]
     pub dns_image: Option<String>,
-    /// The image of BusyBox, which checks the host, transfers the content of claims, and writes `/etc/hosts` for Pods
-    /// with a subdomain. Defaults to `docker.io/library/busybox:1.37.0`.
+    /// The image of BusyBox, which checks the host, and writes `/etc/hosts` for Pods with a subdomain. Defaults to
+    /// `docker.io/library/busybox:1.37.0`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1024))]
     pub busybox_image: Option<String>,
+    /// The image that transfers the content of claims. It needs Bash, GNU tar, coreutils, findutils, sed and `setpriv`.
+    /// Defaults to `docker.io/library/debian:12.12-slim`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 1024))]
+    pub transfer_image: Option<String>,
 }
 
 /// The move of a host's clusters. They keep their names, objects and kubeconfigs, but their Services get new addresses.

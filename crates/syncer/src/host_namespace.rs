@@ -3,8 +3,10 @@
 //! # Guarantees
 //! An object without the cluster's mark is never returned, and therefore never changed or deleted.
 
+mod events;
 mod new_service;
 mod own_pod;
+mod scratch;
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -25,6 +27,7 @@ use crate::settings::Settings;
 use crate::translate::namespace::{self, Wiring};
 use crate::translate::update;
 use crate::views::{Metadata, Pod};
+pub(crate) use events::read_warning;
 
 /// The longest grace period of a Pod whose cluster is destroyed.
 const FINAL_GRACE_SECONDS: i64 = 30;

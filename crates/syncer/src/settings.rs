@@ -92,6 +92,7 @@ pub(crate) struct Settings {
     /// The mounts of one cluster's request, unless the requests are not known yet.
     pub(crate) requested_mounts: Option<Vec<Mount>>,
     pub(crate) busybox_image: String,
+    pub(crate) transfer_image: String,
     /// The optional features that have passed their checks.
     pub(crate) features: Vec<HostCondition>,
 }
@@ -134,6 +135,10 @@ impl Settings {
                 .busybox_image
                 .clone()
                 .unwrap_or_else(|| pins::BUSYBOX.reference(pins::DEFAULT_REGISTRY)),
+            transfer_image: spec
+                .transfer_image
+                .clone()
+                .unwrap_or_else(|| pins::DEBIAN.reference(pins::DEFAULT_REGISTRY)),
             features: Vec::new(),
             requested_mounts: Some(Vec::new()),
         }

@@ -26,6 +26,7 @@ use crate::host::Hosts;
 use crate::lifecycle::hold::{HoldState, STALL_TIMEOUT, check_stop};
 use crate::names::VirtualCluster;
 use crate::snapshot_data::{ClaimSpec, DataRecord, DataStore, SnapshotData, find_missing_claim, unavailable};
+use crate::volumes::Requester;
 
 /// The leader's implementation of [`SnapshotHosts`].
 pub(crate) struct HostedSnapshots {
@@ -185,14 +186,16 @@ impl Taking<'_> {
             }
             HoldState::Held { id: attempt } if entry.is_some() => self.copy(attempt).await,
             HoldState::Waiting(_) | HoldState::Held { .. } => {
-                self.prepare(String::new()).await?;
+                let record = self.plan(String::new()).await?;
+                self.check_trial(&record)?;
+                self.reserve(&record).await?;
                 Ok(VolumeStep::Waiting("waiting for the Pods to stop".to_owned()))
             }
         }
     }
 
-    /// Checks the claims that have data now, and reserves their storage. That asks for the hold.
-    async fn prepare(&self, attempt: String) -> Result<DataRecord, Failure> {
+    /// Checks the claims that have data now.
+    async fn plan(&self, attempt: String) -> Result<DataRecord, Failure> {
         let volumes = &self.hosts.leader.transfers.volumes;
         let plan = volumes.plan(&self.cluster).await?;
         let mut record = DataRecord {
@@ -207,8 +210,31 @@ impl Taking<'_> {
         record.mark_default_class(&syncer.storage_classes());
         record.encode()?;
         volumes.check(&self.transfer(&record), None).await?;
-        self.store.reserve(self.snapshot, self.id, &self.cluster.host, record.reserved_bytes()).await?;
         Ok(record)
+    }
+
+    fn check_trial(&self, record: &DataRecord) -> Result<(), Failure> {
+        let leader = &self.hosts.leader;
+        // A repeated replacement has the same ID.
+        let id = format!("{}/{}", transfer_id(self.id), self.snapshot.metadata.generation.unwrap_or_default());
+        let requester = Requester { id, nonce: leader.env.entropy.uid(), notify: self.notifier() };
+        leader.transfers.trials.check(&self.transfer(record), requester)
+    }
+
+    /// Reserves the storage of the claims. That asks for the hold.
+    async fn reserve(&self, record: &DataRecord) -> Result<(), Failure> {
+        self.store.reserve(self.snapshot, self.id, &self.cluster.host, record.reserved_bytes()).await
+    }
+
+    /// Returns a function that causes the snapshot's next reconcile.
+    fn notifier(&self) -> impl Fn() + Send + Sync + use<> {
+        let controllers = self.hosts.leader.controllers.get().cloned().unwrap_or_default();
+        let key = ObjectKey::of(&self.snapshot.metadata);
+        move || {
+            if let Some(controllers) = controllers.upgrade() {
+                controllers.reconcile_snapshot(&key);
+            }
+        }
     }
 
     /// Copies the volumes while the hold with the ID `attempt` lasts.
@@ -224,18 +250,13 @@ impl Taking<'_> {
                 transfers.forget(&transfer_id(self.id)).await;
                 let deleted_at = self.store.deleted_at(host, self.id).await?;
                 check_deletion(&self.store.place(host, self.id), deleted_at, self.hosts.leader.env.now())?;
-                self.prepare(attempt).await?
+                let record = self.plan(attempt).await?;
+                self.reserve(&record).await?;
+                record
             }
         };
         let data = self.store.create(host, &record).await?;
-        let controllers = self.hosts.leader.controllers.get().cloned().unwrap_or_default();
-        let key = ObjectKey::of(&self.snapshot.metadata);
-        let notify = move || {
-            if let Some(controllers) = controllers.upgrade() {
-                controllers.reconcile_snapshot(&key);
-            }
-        };
-        match transfers.drive(&self.transfer(&data.record), notify) {
+        match transfers.drive(&self.transfer(&data.record), self.notifier()) {
             Status::Waiting(cause) => Ok(VolumeStep::Waiting(format!("waiting for {cause}"))),
             Status::Running(progress) => Ok(VolumeStep::Waiting(format!("copying the volumes: {progress}"))),
             Status::Failed(failure) => Ok(VolumeStep::Refused(failure.message)),

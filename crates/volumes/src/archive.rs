@@ -1,87 +1,91 @@
-//! Checks a tar archive while it streams by, in constant memory (docs/adr/volumes.md#archives).
+//! Checks a tar archive while it streams by, in bounded memory (docs/adr/volumes.md#archives).
 //!
 //! # Guarantees
-//! An archive passes only in the form that BusyBox writes: depth first below the directory `volume`, and with its end
-//! marker. So the platform and the `tar` that unpacks it agree on where each entry starts, and on its name and size.
+//! An archive passes only if it is depth first below the directory `volume`, has its end marker, and uses no extension
+//! that the scanner does not know. So the platform and the `tar` that unpacks it agree on where each entry starts, and on
+//! its name and size.
 
+mod entry;
 mod header;
-mod repairs;
+mod sparse_map;
 #[cfg(test)]
 mod tests;
 
-use crate::failure::{Failure, quote};
-use crate::inventory::Inventory;
 use allotment_machinery::printable::format_bytes;
-use header::{BLOCK, Header, Type};
-use repairs::Repairs;
+
+use crate::failure::{Failure, quote};
+use crate::inventory::{Inventory, Size};
+use entry::{Entry, Extensions};
+use header::{BLOCK, Extension, Header, Kind, Type};
+use sparse_map::SparseMap;
 
 const ROOT_NAME: &[u8] = b"volume";
-/// BusyBox refuses a longer name, including its final NUL.
-const MAX_NAME_BYTES: u64 = 4095;
-/// Other programs pad an archive to 20 blocks.
-const MAX_END_BLOCKS: usize = 22;
+/// The longest path that Linux takes.
+const MAX_NAME_BYTES: usize = 4095;
+/// Maximum size of the records before an entry. Each extended attribute can have 64 KiB.
+const MAX_EXTENSION_BYTES: u64 = 1 << 20;
+/// The end marker has two blocks, and `tar` pads it to a record of 64 KiB.
+const MAX_END_BLOCKS: usize = 2 + 128;
 
 /// The reader of one archive.
 pub(crate) struct Scanner {
     /// The most that the archive's [`Inventory::footprint`] may be.
     limit: u64,
-    /// The records of the next entry that have arrived: its long names and its header.
-    records: Vec<u8>,
-    /// The start of the block that is expected next in `records`.
-    next_header: usize,
-    long_name: Option<std::ops::Range<usize>>,
-    long_target: Option<std::ops::Range<usize>>,
-    /// The bytes of content and padding that the last entry still has.
-    remaining: u64,
+    next: Part,
+    /// The start of the next part, as far as it has arrived. Content is not kept.
+    buffer: Vec<u8>,
+    /// What the records since the last entry say about the next one.
+    extensions: Extensions,
     /// The directory that the archive is in.
     directory: Vec<u8>,
     end_blocks: usize,
     inventory: Inventory,
-    /// `None` unless the archive is being unpacked.
-    repairs: Option<Repairs>,
+}
+
+/// A part of an archive. Each is padded to whole blocks.
+enum Part {
+    Header,
+    /// The records that follow the header of an extension, with their length.
+    Extension(Extension, usize),
+    /// The next block of the map with which the content of a sparse file starts.
+    SparseMap(SparseMap),
+    /// The remaining bytes of a file.
+    Content(u64),
 }
 
 impl Scanner {
-    /// Returns a scanner that only checks.
-    pub(crate) fn checking() -> Self {
+    pub(crate) fn new(limit: u64) -> Self {
         Scanner {
-            limit: u64::MAX,
-            records: Vec::new(),
-            next_header: 0,
-            long_name: None,
-            long_target: None,
-            remaining: 0,
+            limit,
+            next: Part::Header,
+            buffer: Vec::new(),
+            extensions: Extensions::default(),
             directory: Vec::new(),
             end_blocks: 0,
             inventory: Inventory::default(),
-            repairs: None,
         }
     }
 
-    /// Returns a scanner whose output is the archive with its [`Repairs`].
-    pub(crate) fn unpacking(limit: u64) -> Self {
-        Scanner { limit, repairs: Some(Repairs::default()), ..Scanner::checking() }
-    }
-
-    /// Reads the next bytes. `output` gets no part of an entry before its header has passed.
-    pub(crate) fn push(&mut self, mut input: &[u8], output: &mut Vec<u8>) -> Result<(), Failure> {
+    /// Reads the next bytes.
+    pub(crate) fn push(&mut self, mut input: &[u8]) -> Result<(), Failure> {
         while !input.is_empty() {
-            if self.remaining > 0 {
-                let length = input.len().min(usize::try_from(self.remaining).unwrap_or(usize::MAX));
-                let (content, rest) = input.split_at(length);
-                if self.repairs.is_some() {
-                    output.extend_from_slice(content);
+            let wanted = match self.next {
+                Part::Header | Part::SparseMap(_) => BLOCK,
+                Part::Extension(_, length) => length.next_multiple_of(BLOCK),
+                Part::Content(remaining) => {
+                    let length = input.len().min(usize::try_from(remaining).unwrap_or(usize::MAX));
+                    input = &input[length..];
+                    self.next = Part::content(remaining - length as u64);
+                    continue;
                 }
-                self.remaining -= length as u64;
-                input = rest;
-                continue;
-            }
-            let wanted = self.next_header + BLOCK;
-            let (part, rest) = input.split_at(input.len().min(wanted - self.records.len()));
-            self.records.extend_from_slice(part);
+            };
+
+            let (part, rest) = input.split_at(input.len().min(wanted - self.buffer.len()));
+            self.buffer.extend_from_slice(part);
             input = rest;
-            if self.records.len() == wanted {
-                self.read_header(output)?;
+            if self.buffer.len() == wanted {
+                self.next = self.read_buffer()?;
+                self.buffer.clear();
             }
         }
         Ok(())
@@ -92,101 +96,114 @@ impl Scanner {
         self.end_blocks >= 2
     }
 
-    /// Ends the output, if the archive is complete.
-    pub(crate) fn finish(&mut self, output: &mut Vec<u8>) -> Result<Inventory, Failure> {
-        if !self.has_ended() || self.inventory.entries == 0 || !self.records.is_empty() {
+    /// Returns the inventory of a complete archive.
+    pub(crate) fn finish(&self) -> Result<Inventory, Failure> {
+        if !self.has_ended() || self.inventory.files.entries == 0 || !self.buffer.is_empty() {
             return Err(Failure::transient("its archive ends too early"));
-        }
-        if let Some(repairs) = self.repairs.take() {
-            repairs.finish(output);
         }
         Ok(self.inventory)
     }
 
-    fn read_header(&mut self, output: &mut Vec<u8>) -> Result<(), Failure> {
-        let block = &self.records[self.next_header..];
-        if self.next_header == 0 && *block == [0; BLOCK] && self.end_blocks < MAX_END_BLOCKS {
+    /// Reads the part in the buffer, and returns the one that follows it.
+    fn read_buffer(&mut self) -> Result<Part, Failure> {
+        match std::mem::replace(&mut self.next, Part::Header) {
+            Part::Extension(extension, length) => {
+                let added = self.extensions.add(extension, &self.buffer[..length]);
+                added.ok_or_else(|| malformed("an extended header is damaged, or has an unknown field"))?;
+                Ok(Part::Header)
+            }
+            Part::SparseMap(map) => self.read_sparse_map(map),
+            Part::Header | Part::Content(_) => self.read_header(),
+        }
+    }
+
+    fn read_header(&mut self) -> Result<Part, Failure> {
+        let is_end = self.buffer == [0; BLOCK] && self.extensions.is_empty();
+        if is_end && self.end_blocks < MAX_END_BLOCKS {
             self.end_blocks += 1;
-            self.records.clear();
-            return Ok(());
+            return Ok(Part::Header);
         }
         if self.end_blocks > 0 {
             return Err(malformed("it goes on after its end"));
         }
-        let header = Header::parse(block).ok_or_else(|| malformed("a header is damaged, or of an unknown type"))?;
-        let long = match header.type_ {
-            Type::LongName => &mut self.long_name,
-            Type::LongTarget => &mut self.long_target,
-            _ => return self.read_entry(&header, output),
-        };
-        if long.is_some() || header.size > MAX_NAME_BYTES {
-            return Err(malformed("a name is too long"));
+
+        let unknown = || malformed("a header is damaged, or of an unknown type");
+        let header = Header::parse(&self.buffer).ok_or_else(unknown)?;
+        match header.kind {
+            Kind::Extension(extension) if (1..=MAX_EXTENSION_BYTES).contains(&header.size) => {
+                Ok(Part::Extension(extension, header.size as usize))
+            }
+            Kind::Extension(_) => Err(malformed("the name and the attributes of an entry have more than 1 MiB")),
+            Kind::Entry(type_) => {
+                let extensions = std::mem::take(&mut self.extensions);
+                let entry = Entry::new(type_, &header, extensions).ok_or_else(unknown)?;
+                self.read_entry(&entry)
+            }
         }
-        let start = self.next_header + BLOCK;
-        *long = Some(start..start + header.size as usize);
-        self.next_header = start + (header.size as usize).next_multiple_of(BLOCK);
-        Ok(())
     }
 
-    fn read_entry(&mut self, header: &Header, output: &mut Vec<u8>) -> Result<(), Failure> {
-        let text = |long: Option<std::ops::Range<usize>>, short: std::ops::Range<usize>| {
-            let short = self.next_header + short.start..self.next_header + short.end;
-            header::until_nul(&self.records[long.unwrap_or(short)])
-        };
-        let mut name = text(self.long_name.clone(), header::NAME);
-        let target = text(self.long_target.clone(), header::TARGET);
-        if header.type_ == Type::Directory {
-            name = name.strip_suffix(b"/").unwrap_or(name);
-        }
-        check_entry(header, name, target)?;
-        enter(&mut self.directory, name, header.type_)?;
+    fn read_entry(&mut self, entry: &Entry) -> Result<Part, Failure> {
+        check_entry(entry)?;
+        enter(&mut self.directory, &entry.name, entry.type_)?;
+        self.inventory.add_entry(entry.attributes);
 
-        self.inventory.add(header.attributes);
-        self.inventory.bytes = self.inventory.bytes.saturating_add(header.size);
+        if let Some(length) = entry.sparse_length {
+            return Ok(Part::SparseMap(SparseMap::new(length, entry.size)));
+        }
+        self.count(Size { length: entry.size, data: entry.size })?;
+        Ok(Part::content(entry.size.next_multiple_of(BLOCK as u64)))
+    }
+
+    fn read_sparse_map(&mut self, mut map: SparseMap) -> Result<Part, Failure> {
+        map.push(&self.buffer).ok_or_else(|| malformed("the map of a sparse file is damaged"))?;
+        let Some(size) = map.size() else { return Ok(Part::SparseMap(map)) };
+        self.count(size)?;
+        Ok(Part::content(map.remaining()))
+    }
+
+    fn count(&mut self, size: Size) -> Result<(), Failure> {
+        self.inventory.add_size(size);
         if self.inventory.footprint() > self.limit {
             return Err(too_large(self.limit));
         }
-        if let Some(repairs) = &mut self.repairs {
-            match header.type_ {
-                Type::Directory => repairs.add_directory(&self.records),
-                Type::SymbolicLink => repairs.add_link(name, header.attributes),
-                _ => {}
-            }
-            repairs.flush_if_full(output);
-            output.extend_from_slice(&self.records);
-        }
-        self.remaining = header.size.next_multiple_of(BLOCK as u64);
-        self.records.clear();
-        self.next_header = 0;
-        self.long_name = None;
-        self.long_target = None;
         Ok(())
+    }
+}
+
+impl Part {
+    fn content(remaining: u64) -> Part {
+        if remaining == 0 { Part::Header } else { Part::Content(remaining) }
     }
 }
 
 /// Describes files that do not fit a claim of this size.
 pub(crate) fn too_large(limit: u64) -> Failure {
     Failure::permanent(format!(
-        "its files are larger than its size of {}, with each sparse file at its full length; delete files, or use a \
-         larger claim",
+        "its files are larger than its size of {}; delete files, or use a larger claim",
         format_bytes(limit)
     ))
 }
 
-fn check_entry(header: &Header, name: &[u8], target: &[u8]) -> Result<(), Failure> {
-    if header.type_ == Type::Device {
+fn check_entry(entry: &Entry) -> Result<(), Failure> {
+    let Entry { type_, name, target, size, .. } = entry;
+    if *type_ == Type::Device {
         return Err(Failure::permanent(format!("no Pod may create the device {}; delete it", quote(name))));
     }
-    let has_valid_target = match header.type_ {
+    if name.len().max(target.len()) > MAX_NAME_BYTES {
+        return Err(Failure::permanent(format!("the path of {} is too long; shorten it", quote(name))));
+    }
+
+    let has_valid_target = match type_ {
         Type::HardLink => is_in_volume(target),
         Type::SymbolicLink => !target.is_empty(),
-        // BusyBox takes an empty file with a target for a hard link.
         _ => target.is_empty(),
     };
     if !is_in_volume(name) || !has_valid_target {
         return Err(malformed(&format!("the entry {} leads out of the volume", quote(name))));
     }
-    if header.size > 0 && header.type_ != Type::File {
+
+    let has_content = *size > 0 || entry.sparse_length.is_some();
+    if has_content && *type_ != Type::File {
         return Err(malformed(&format!("the entry {} is no file, but has content", quote(name))));
     }
     Ok(())

@@ -38,12 +38,17 @@ pub trait Contents: Send + Sync + 'static {
         Ok(())
     }
 
+    /// Fails unless a transfer Pod has the programs that the other operations run.
+    async fn check_programs(&self, _mount: &Mount) -> Result<(), Failure> {
+        Ok(())
+    }
+
     /// Describes the files of a claim.
     async fn measure(&self, mount: &Mount) -> Result<Inventory, Failure>;
 
     /// Returns the archive of a claim.
     async fn read(&self, mount: &Mount) -> Result<Chunks, Failure>;
 
-    /// Empties a claim, unpacks an untrusted archive into it, and describes the result once that is on disk.
+    /// Empties a claim, and unpacks an untrusted archive into it. Describes the archive once its files are on disk.
     async fn fill(&self, mount: &Mount, archive: Chunks, room: Room) -> Result<Inventory, Failure>;
 }

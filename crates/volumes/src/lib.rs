@@ -4,7 +4,7 @@
 //! the hosts, and implements [`Exec`]. The simulation replaces [`Contents`], and so needs no container.
 
 mod archive;
-mod busybox;
+mod commands;
 mod contents;
 mod failure;
 mod fill;
@@ -16,12 +16,12 @@ mod shares;
 mod transfer;
 mod turns;
 
-pub use busybox::{Busybox, Exec, Output, Outputs};
+pub use commands::{Commands, Exec, Output, Outputs};
 pub use contents::{Chunks, Contents, Mount, Room};
 pub use failure::Failure;
 pub use fill::{FILL, Fill, Step, is_unfilled};
 pub use groups::{Claim, ClaimUse, Group, Placement, PodUse, group};
-pub use inventory::Inventory;
+pub use inventory::{Fingerprint, Inventory};
 pub use pod::{TRANSFER_LABEL, TransferPod};
 pub use refusals::{Destination, check, claim_size};
 pub use shares::{Share, Shares};

@@ -18,12 +18,12 @@ const DEADLINE_SECONDS: i64 = 24 * 3600;
 /// Ends the container once no container of the Pod has run a command for 30 seconds.
 const IDLE_SCRIPT: &str = r#"
 trap 'exit 0' TERM
-cd "$1" && busybox touch activity/last || exit
+cd "$1" && : > activity/last || exit
 while :; do
-  busybox sleep 2 & wait
+  sleep 2 & wait
   set -- /proc/[0-9]*
-  [ $# -gt 1 ] && busybox touch activity/last
-  [ $((`busybox date +%s` - `busybox stat -c %Y activity/last`)) -lt 30 ] || exit 0
+  [ $# -gt 1 ] && : > activity/last
+  [ $(($(date +%s) - $(stat -c %Y activity/last))) -lt 30 ] || exit 0
 done
 "#;
 
@@ -65,6 +65,21 @@ impl TransferPod {
         }
     }
 
+    /// Returns a Pod that mounts no claim, and asks for everything else that a writer does.
+    pub fn trial(place: &Place) -> Self {
+        TransferPod {
+            place: place.clone(),
+            name: "trial.transfer".to_owned(),
+            claims: Vec::new(),
+            is_writer: true,
+            placement: Placement::default(),
+        }
+    }
+
+    pub fn is_trial(&self) -> bool {
+        self.claims.is_empty()
+    }
+
     /// Returns the mount of the claim with this index.
     pub fn mount(&self, index: usize) -> Mount {
         Mount {
@@ -79,13 +94,17 @@ impl TransferPod {
     pub fn render(&self, platform: &str, image: &str) -> Value {
         let mut containers = Vec::new();
         let mut volumes = vec![json!({"name": "activity", "emptyDir": {}})];
-        for (index, claim) in self.claims.iter().enumerate() {
+        for index in 0..self.claims.len().max(1) {
             let name = self.mount(index).container;
             let scratch = format!("scratch-{index}");
             containers.push(self.container(&name, &scratch, image));
-            volumes.push(json!({"name": name, "persistentVolumeClaim": {"claimName": (claim.as_str())}}));
+            volumes.push(match self.claims.get(index) {
+                Some(claim) => json!({"name": name, "persistentVolumeClaim": {"claimName": (claim.as_str())}}),
+                None => json!({"name": name, "emptyDir": {}}),
+            });
             volumes.push(json!({"name": scratch, "emptyDir": {}}));
         }
+
         // It has no `fsGroup`, because the kubelet would change the group and the mode of every file.
         let mut spec = json!({
             "activeDeadlineSeconds": DEADLINE_SECONDS,
@@ -111,14 +130,18 @@ impl TransferPod {
     }
 
     fn container(&self, name: &str, scratch: &str, image: &str) -> Value {
-        // These let root read any file, and give a file any owner and mode. It cannot create a device.
-        let capabilities =
-            if self.is_writer { json!(["CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID"]) } else { json!(["DAC_OVERRIDE"]) };
+        // These let root read any file, give a file any attributes, and try the storage as another user. The Pod Security
+        // level `baseline` allows them all. None lets root create a device.
+        let capabilities = if self.is_writer {
+            json!(["CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "SETFCAP", "SETUID"])
+        } else {
+            json!(["DAC_OVERRIDE"])
+        };
         json!({
             "name": name,
             "image": image,
             "imagePullPolicy": "IfNotPresent",
-            "command": ["busybox", "sh", "-c", IDLE_SCRIPT, "idle", ROOT],
+            "command": ["bash", "-c", IDLE_SCRIPT, "idle", ROOT],
             // A volume's node can be full, so the container requests nothing.
             "resources": {
                 "requests": {"cpu": "0", "memory": "0", "ephemeral-storage": "0"},

@@ -57,12 +57,12 @@ impl SimulatedNode {
     /// Creates a Node that keeps volumes in `dir`, and starts transfer Pods once the test has bound their claims.
     ///
     /// A logical cluster has no `exec`, so this rewrites the host's `kubeconfig` to lead through a gateway that has.
-    /// Mark the test `#[ignore = "needs root and BusyBox"]`.
+    /// Mark the test `#[ignore = "needs root and the transfer image"]`.
     ///
     /// # Panics
-    /// Panics if BusyBox is missing, or if the kubeconfig has no token.
+    /// Panics if the kubeconfig has no token.
     pub async fn with_volumes(kubeconfig: &Path, dir: &Path) -> Self {
-        let storage = Arc::new(Storage::create(dir).expect("the node's files"));
+        let storage = Arc::new(Storage::new(dir));
         let gateway = Gateway::connect(kubeconfig, storage.clone()).await.expect("a connection to the host");
         let host = gateway.administrator.clone();
         let mut node = SimulatedNode::start(host.clone()).await;

@@ -14,6 +14,18 @@ const CONDA_PACKAGES: &[&str] = &["kubernetes-server=1.34.3", "kubernetes-client
 /// The Debian release determines the versions.
 pub(crate) const DEBIAN_PACKAGES: &[&str] =
     &["busybox-static", "containerd", "containernetworking-plugins", "ipset", "iptables", "nftables", "runc"];
+const TRANSFER_PACKAGES: &[&str] = &["bash", "coreutils", "dash", "findutils", "sed", "tar", "util-linux"];
+/// Makes `/bin` and its neighbors links into `/usr`, as in Debian's image, and adds the mount points of a container.
+const FINISH_IMAGE: &str = r#"
+for dir in bin lib lib64 sbin; do
+    mkdir -p $dir usr/$dir
+    cp --archive --remove-destination $dir/. usr/$dir
+    rm -r $dir
+    ln -s usr/$dir $dir
+done
+rm -r usr/share
+mkdir -p dev transfer
+"#;
 pub(crate) const TRAEFIK: &str = "traefik=3.7.1";
 /// The release that [`TRAEFIK`] supports, as a Go module, and the module's checksum.
 const GATEWAY_API: &str = "sigs.k8s.io/gateway-api@v1.5.1";
@@ -32,6 +44,7 @@ pub(crate) fn install() -> Result<PathBuf> {
         Ok(())
     })?;
     ensure_installed(&dir.join("passt"), &["passt"], unpack_debian)?;
+    transfer_image()?;
     Ok(dir)
 }
 
@@ -106,16 +119,17 @@ pub(crate) fn promtool() -> Result<PathBuf> {
     Ok(program)
 }
 
-/// Unpacks a static BusyBox if it is missing, and returns its path.
-pub(crate) fn busybox() -> Result<PathBuf> {
-    if let Some(program) = std::env::var_os("ALLOTMENT_BUSYBOX") {
-        return Ok(program.into());
-    }
-    let dir = assets_dir()?.join("busybox");
-    ensure_installed(&dir, &["busybox-static"], unpack_debian)
-        .context("cannot unpack Debian's busybox-static; set ALLOTMENT_BUSYBOX to the path of a static BusyBox")?;
-    // From Debian 13, packages have no files in /bin.
-    Ok(dir.join(if dir.join("bin").exists() { "bin/busybox" } else { "usr/bin/busybox" }))
+/// Unpacks the packages of Debian's image that a transfer runs, and returns their root directory.
+///
+/// The directory `bindfs` beside it has the program that stands in for storage with one owner.
+pub(crate) fn transfer_image() -> Result<PathBuf> {
+    let dir = assets_dir()?.join("transfer-image");
+    ensure_installed(&dir, TRANSFER_PACKAGES, |dir, packages| {
+        unpack_debian_root(dir, packages)?;
+        output(Command::new("sh").args(["-ec", FINISH_IMAGE]).current_dir(dir)).map(drop)
+    })?;
+    ensure_installed(&assets_dir()?.join("bindfs"), &["bindfs"], unpack_debian_closure)?;
+    Ok(dir)
 }
 
 /// Installs ShellCheck if it is missing, and returns its path.

@@ -70,7 +70,7 @@ fn seems_installed(requirement: Requirement) -> bool {
         Requirement::Shellcheck => has("shellcheck/packages") || is_installed("shellcheck"),
         Requirement::Registry => has("registry/packages") || is_set("ALLOTMENT_REGISTRY"),
         Requirement::Promtool => has("promtool/packages") || is_set("PROMTOOL"),
-        Requirement::Busybox => has("busybox/packages") || is_set("ALLOTMENT_BUSYBOX"),
+        Requirement::TransferImage => has("transfer-image/packages"),
         Requirement::Nodejs => root().join(crate::npm::CONSOLE).join("node_modules").exists(),
         Requirement::Browser => console::find_chromium().is_some(),
         Requirement::ReleaseLinters => has("actionlint") || !is_installed("micromamba"),

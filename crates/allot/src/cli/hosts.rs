@@ -134,6 +134,9 @@ pub(crate) struct HostAdd {
     /// Image of BusyBox, which runs the checks
     #[arg(long, value_name = "IMAGE")]
     pub(crate) busybox_image: Option<String>,
+    /// Image of Debian, which transfers the content of claims
+    #[arg(long, value_name = "IMAGE")]
+    pub(crate) transfer_image: Option<String>,
     /// StorageClass that claims can use (repeatable, the default first) [default: the host's default class]
     #[arg(long = "storage-class", value_name = "NAME")]
     pub(crate) storage_classes: Vec<String>,

@@ -137,6 +137,7 @@ fn settings(arguments: &HostAdd) -> Settings {
         max_drain_delay: it.max_drain_delay,
         dns_image: it.dns_image,
         busybox_image: it.busybox_image,
+        transfer_image: it.transfer_image,
         storage_classes: it.storage_classes,
         image_pull_secrets: it.image_pull_secrets,
         shared_services: it.shared_services,

@@ -121,7 +121,7 @@ mod v0_5_hosts {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    #[ignore = "needs root and BusyBox"]
+    #[ignore = "needs root and the transfer image"]
     async fn transfers_finish_with_their_data() {
         crate::transfers::transfers_finish_with_their_data("v0.5").await;
     }

@@ -66,6 +66,7 @@ pub struct Settings {
     pub max_drain_delay: Option<String>,
     pub dns_image: Option<String>,
     pub busybox_image: Option<String>,
+    pub transfer_image: Option<String>,
     pub storage_classes: Vec<String>,
     /// The only entry `""` removes all.
     pub image_pull_secrets: Vec<String>,
@@ -283,6 +284,7 @@ impl Addition<'_> {
             ("maxDrainDelay", &self.settings.max_drain_delay),
             ("dnsImage", &self.settings.dns_image),
             ("busyboxImage", &self.settings.busybox_image),
+            ("transferImage", &self.settings.transfer_image),
         ];
         for (field, text) in texts.into_iter().filter(|(_, text)| text.is_some()) {
             spec[field] = json!(text.as_ref().filter(|text| !text.is_empty()));

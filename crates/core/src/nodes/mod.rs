@@ -40,7 +40,7 @@ pub(crate) use network::TUNNEL_SERVICE_ACCOUNT;
 pub use network::{Advertised, NodeNetwork, ROOTLESS_LABEL, ROOTLESS_RISK, Rootless, SERVICE_DOMAIN, TUNNEL_AUDIENCE};
 pub use node::Node;
 pub use node_ports::NodePort;
-pub use pod_failure::{ImageFault, PodWarning, is_ready as is_pod_ready};
+pub use pod_failure::{ImageFault, PodWarning, claim_warning, is_ready as is_pod_ready};
 pub use pool::{PoolSummary, check_pools, target_version};
 pub use pool_status::{ClusterReport, PoolReport};
 pub use problem::{NodeProblem, condition};

@@ -58,6 +58,13 @@ pub const BUSYBOX: PinnedImage = PinnedImage {
     repository: "library/busybox",
     tag_prefix: "",
 };
+/// The image of transfer Pods.
+pub const DEBIAN: PinnedImage = PinnedImage {
+    pin: Pin { name: "debian", version: "12.12-slim" },
+    registry: DOCKER_HUB,
+    repository: "library/debian",
+    tag_prefix: "",
+};
 pub const KUBE_ROUTER: PinnedImage = PinnedImage {
     pin: Pin { name: "kube-router", version: "2.11.1" },
     registry: DOCKER_HUB,
@@ -85,8 +92,17 @@ pub const DISTRIBUTION: PinnedImage = PinnedImage {
 
 /// The pins that the set-up only downloads. It also downloads [`COREDNS`], to build that image.
 pub const PROGRAMS: [Pin; 5] = [KUBERNETES, ETCD, CONTAINERD, RUNC, CNI_PLUGINS];
-pub const IMAGES: [PinnedImage; 8] =
-    [COREDNS, KONNECTIVITY, METRICS_SERVER, BUSYBOX, KUBE_ROUTER, LOCAL_PATH_PROVISIONER, TRAEFIK, DISTRIBUTION];
+pub const IMAGES: [PinnedImage; 9] = [
+    COREDNS,
+    KONNECTIVITY,
+    METRICS_SERVER,
+    BUSYBOX,
+    DEBIAN,
+    KUBE_ROUTER,
+    LOCAL_PATH_PROVISIONER,
+    TRAEFIK,
+    DISTRIBUTION,
+];
 
 impl PinnedImage {
     /// Returns the image's name with its tag. `kubernetes_registry` is [`DEFAULT_REGISTRY`] or its mirror.

@@ -78,6 +78,21 @@ impl PodWarning {
     }
 }
 
+/// Returns the latest warning about one of a Pod's claims since its creation, such as a failure to provision a volume.
+pub fn claim_warning(pod: &Value, events: &[Value]) -> Option<String> {
+    let created: Timestamp = pod.text("metadata.creationTimestamp").parse().ok()?;
+    let claims: Vec<&str> =
+        pod.list("spec.volumes").iter().map(|it| it.text("persistentVolumeClaim.claimName")).collect();
+    let is_about_claim = |event: &&Value| {
+        event.text("involvedObject.kind") == "PersistentVolumeClaim"
+            && claims.contains(&event.text("involvedObject.name"))
+    };
+
+    let own = events.iter().filter(is_about_claim).map(Event::parse);
+    let latest = own.filter(|event| event.is_warning && event.last >= created).max_by_key(|event| event.last)?;
+    Some(clean(latest.message))
+}
+
 /// Returns whether a Pod has the condition `Ready`.
 pub fn is_ready(pod: &Value) -> bool {
     pod.list("status.conditions").iter().any(|it| it.text("type") == "Ready" && it.text("status") == "True")

@@ -19,7 +19,9 @@ use serde::{Deserialize, Serialize};
 use crate::requests::Version;
 
 /// The first line of a file.
-pub const HEADER: &[u8] = b"allotment-snapshot 1\n";
+pub const HEADER: &[u8] = b"allotment-snapshot 2\n";
+/// The first lines of the files that can be imported. Format 1 has the same records, and archives without POSIX headers.
+pub const HEADERS: &[&[u8]] = &[HEADER, b"allotment-snapshot 1\n"];
 /// The part of the header that is the same in every version.
 pub const MAGIC: &[u8] = b"allotment-snapshot ";
 /// Maximum size of a record. It is above the largest object, so a greater length is damage.

@@ -15,10 +15,9 @@ use std::time::Duration;
 
 use allotment_api::reasons::{HostCondition, HostReason};
 use allotment_fields::Fields as _;
-use allotment_framework::{ObjectKey, error_chain};
+use allotment_framework::error_chain;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
-use allotment_store::Tenant;
 use allotment_workloads::{Kind, Object, is_finished};
 use http::Method;
 use kube::ResourceExt as _;
@@ -27,7 +26,7 @@ use tracing::warn;
 use super::visits;
 use crate::connections::{Connection, Problem, has_passed};
 use crate::host_namespace::HostNamespace;
-use crate::names::{NAMESPACE_PREFIX, PLATFORM, VirtualCluster, digest};
+use crate::names::VirtualCluster;
 use crate::settings::Settings;
 use crate::sync::Leader;
 use crate::translate::namespace::{SERVICE_ACCOUNT, Wiring};
@@ -103,37 +102,18 @@ pub(super) async fn run(
     wiring: Wiring,
     publish: impl Fn(Option<Outcome>),
 ) {
-    // The syncer does not see namespaces with this mark.
-    let mark =
-        format!("probe-{}", digest(format!("{}/{}", leader.replica.platform, connection.config.name_any()).as_bytes()));
     let uid = leader.env.entropy.uid();
-    let cluster = VirtualCluster {
-        tenant: Tenant::logical("probe"),
-        key: ObjectKey::cluster_wide("probe"),
-        namespace: format!("{NAMESPACE_PREFIX}probe-{}", digest(uid.as_bytes())),
-        uid,
-        platform: mark,
-        host: connection.config.name_any(),
-    };
+    let cluster = VirtualCluster::scratch("probe", &leader.replica.platform, &connection.config.name_any(), uid);
     let host = HostNamespace { api: &connection.api, cache: None, cluster: &cluster };
     // An interrupted probe may have left a Pod that waits for a node. The loop below retries a failure.
-    _ = delete_namespaces(host).await;
+    _ = host.delete_scratch().await;
     let outcome = run_pods(host, &leader, &connection, &wiring, &publish).await;
     publish(Some(outcome));
     // The next probe stops this one, and takes over the deletion.
-    while let Err(error) = delete_namespaces(host).await {
+    while let Err(error) = host.delete_scratch().await {
         warn!(host = cluster.host, error = error_chain(&error), "failed to delete the namespace of a probe, retrying");
         tokio::time::sleep(CLEANUP_RETRY_INTERVAL).await;
     }
-}
-
-/// Deletes the namespaces of this probe and of earlier ones that were interrupted.
-async fn delete_namespaces(host: HostNamespace<'_>) -> kube::Result<()> {
-    let selector = format!("labelSelector={PLATFORM}%3D{}", host.cluster.platform);
-    for namespace in host.api.list_metadata(Kind::Namespace, "", &selector).await? {
-        host.delete(Kind::Namespace, &namespace).await?;
-    }
-    Ok(())
 }
 
 async fn run_pods(

@@ -19,6 +19,7 @@ use super::moves::Step;
 use super::{Lifecycle, Result};
 use crate::names::SOURCE_UID;
 use crate::translate::incoming::{is_filled_by, is_incoming};
+use crate::volumes::Requester;
 
 /// The clusters of one host whose volumes a drain copies at a time. The Pods of the others keep running.
 const MAX_DRAIN_TRANSFERS: usize = 4;
@@ -42,8 +43,8 @@ enum Stage {
 impl Lifecycle<'_> {
     /// Records a transfer, unless something refuses it. No Pod stops before that.
     pub(super) async fn start_transfer(&mut self, order: MoveOrder<'_>) -> Result<Step> {
-        let to = match self.check_start(order).await {
-            Ok(to) => to,
+        let transfer = match self.check_start(order).await {
+            Ok(transfer) => transfer,
             Err(failure) if failure.is_transient => return Ok(Step::Waits(failure.message)),
             Err(failure) => return Ok(Step::Blocked(failure.message)),
         };
@@ -53,6 +54,13 @@ impl Lifecycle<'_> {
         if let HoldState::Blocked(work) = hold {
             return Ok(Step::Blocked(running_work(&work)));
         }
+        match self.check_trial(&transfer, order) {
+            Ok(()) => {}
+            Err(failure) if failure.is_transient => return Ok(Step::Prepares(failure.message)),
+            Err(failure) => return Ok(Step::Blocked(failure.message)),
+        }
+
+        let to = transfer.target.host;
         let hosts = self.hosts;
         // Each choice must count the previous ones.
         let _selecting = hosts.selecting.lock().await;
@@ -68,8 +76,8 @@ impl Lifecycle<'_> {
         Ok(Step::Continues)
     }
 
-    /// Returns the host to which a transfer can start.
-    async fn check_start(&self, order: MoveOrder<'_>) -> std::result::Result<String, Failure> {
+    /// Returns the transfer that can start.
+    async fn check_start(&self, order: MoveOrder<'_>) -> std::result::Result<Transfer, Failure> {
         if !order.is_requested() && self.is_drain_busy() {
             return Err(Failure::transient(BUSY));
         }
@@ -81,7 +89,29 @@ impl Lifecycle<'_> {
         let target = self.find_target(&to)?;
         let planned = self.plan_transfer(&target, "").await?;
         self.check_transfer(&target, &planned.transfer).await?;
-        Ok(to)
+        Ok(planned.transfer)
+    }
+
+    fn check_trial(&self, transfer: &Transfer, order: MoveOrder<'_>) -> std::result::Result<(), Failure> {
+        let hosts = format!("{}/{}", transfer.source.host, transfer.target.host);
+        let id = match order {
+            MoveOrder::Request(target) => format!("move/{hosts}/{}/{:?}", self.cluster.uid, target.requested_at),
+            MoveOrder::Drain(_) => format!("drain/{hosts}"),
+        };
+        let leader = &self.hosts.leader;
+        let requester = Requester { id, nonce: leader.env.entropy.uid(), notify: self.notifier() };
+        leader.transfers.trials.check(transfer, requester)
+    }
+
+    /// Returns a function that causes the Cluster's next reconcile.
+    fn notifier(&self) -> impl Fn() + Send + Sync + use<> {
+        let controllers = self.hosts.leader.controllers.get().cloned().unwrap_or_default();
+        let key = self.cluster.key.clone();
+        move || {
+            if let Some(controllers) = controllers.upgrade() {
+                controllers.reconcile_cluster(&key, Duration::ZERO);
+            }
+        }
     }
 
     fn is_drain_busy(&self) -> bool {
@@ -159,14 +189,7 @@ impl Lifecycle<'_> {
             return Ok(Stage::Copied { attempt });
         }
         target.syncer.prepare_arrival(&target.cluster).await.map_err(|error| self.unwritable(to, &error))?;
-        let controllers = self.hosts.leader.controllers.get().cloned().unwrap_or_default();
-        let key = self.cluster.key.clone();
-        let notify = move || {
-            if let Some(controllers) = controllers.upgrade() {
-                controllers.reconcile_cluster(&key, Duration::ZERO);
-            }
-        };
-        let progress = match transfers.drive(&transfer, notify) {
+        let progress = match transfers.drive(&transfer, self.notifier()) {
             Status::Waiting(cause) => format!("waiting for {cause}"),
             Status::Running(progress) => format!("copied {progress}"),
             // The engine has made its own further attempts.

@@ -37,6 +37,8 @@ pub(super) enum Step {
     Continues,
     /// The move has not started, for a cause that passes by itself.
     Waits(String),
+    /// The move starts as soon as the hosts have passed their trials.
+    Prepares(String),
     /// The move cannot go on, for this cause.
     Blocked(String),
 }
@@ -93,7 +95,7 @@ impl Lifecycle<'_> {
                 let cause = format!("its host is being drained, and the move cannot start now ({cause})");
                 self.record_obstacle(&state, order, cause).await?;
             }
-            Step::Waits(cause) => {
+            Step::Waits(cause) | Step::Prepares(cause) => {
                 let next = Move { progress: Some(cause), ..Move::default() };
                 self.requeue(WAIT_INTERVAL);
                 self.record_move(&next).await?;

@@ -12,8 +12,8 @@ use futures::future::join_all;
 use futures::{StreamExt as _, TryStreamExt as _};
 
 use super::Volumes;
-use super::pods::Located;
 use super::site::Site;
+use super::start::Located;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -51,9 +51,9 @@ impl Attempt<'_> {
             for (index, claim) in group.claims.iter().enumerate() {
                 let Some(inventory) = expected.get(&claim.name) else { continue };
                 let copy = ClaimCopy { claim, writer: &writer, mount: writer.mount(index), expected: *inventory };
-                self.copy(&sites, &copy, progress).await.map_err(|failure| failure.of_claim(claim))?;
+                let bytes = self.copy(&sites, &copy, progress).await.map_err(|failure| failure.of_claim(claim))?;
                 progress.done += inventory.bytes;
-                sizes.insert(claim.name.clone(), inventory.bytes);
+                sizes.insert(claim.name.clone(), bytes);
             }
             sites.target.stop_pod(&writer).await;
         }
@@ -124,8 +124,8 @@ impl Attempt<'_> {
         self.volumes.contents().measure(&reader.mount(0)).await
     }
 
-    /// Fills one claim. `before` is the progress without it.
-    async fn copy(&self, sites: &Sites, copy: &ClaimCopy<'_>, before: Progress) -> Result<(), Failure> {
+    /// Fills one claim, and returns the bytes of its files. `before` is the progress without it.
+    async fn copy(&self, sites: &Sites, copy: &ClaimCopy<'_>, before: Progress) -> Result<u64, Failure> {
         let ClaimCopy { claim, writer, mount, expected } = copy;
         let reader = TransferPod::reader(&sites.source.place, claim);
         let pods = [Located { site: &sites.source, pod: &reader }, Located { site: &sites.target, pod: writer }];
@@ -150,12 +150,13 @@ impl Attempt<'_> {
             never = report_progress => never,
             arrived = contents.fill(mount, archive.boxed(), room) => arrived,
         };
-        if arrived? != *expected {
-            return Err(Failure::transient(
-                "its files have changed during the transfer, or one has a user or group ID above 16777215",
-            ));
+        let arrived = arrived?;
+        if arrived.files != expected.files {
+            return Err(Failure::transient("its files have changed during the transfer"));
         }
-        sites.target.mark_filled(&claim.name, &self.transfer.id, expected.bytes).await
+
+        sites.target.mark_filled(&claim.name, &self.transfer.id, arrived.bytes).await?;
+        Ok(arrived.bytes)
     }
 
     fn report_wait(&self, cause: String) {

@@ -13,14 +13,16 @@ mod exec;
 mod plan;
 mod pods;
 mod site;
+mod start;
 mod targets;
 mod transfers;
+mod trials;
 
 use std::sync::Arc;
 
 use allotment_machinery::json::Value;
 use allotment_volumes::{
-    Busybox, Chunks, Claim, Contents, Destination, Failure, Group, Place, Room, Step, Transfer, TransferPod,
+    Chunks, Claim, Commands, Contents, Destination, Failure, Group, Place, Room, Step, Transfer, TransferPod,
 };
 use allotment_workloads::Kind;
 use futures::StreamExt as _;
@@ -28,10 +30,11 @@ use kube::Client;
 
 use crate::replica::VirtualClusters;
 pub(crate) use plan::groups;
-use pods::Located;
 pub(crate) use pods::sweep_pods;
 use site::Site;
+use start::Located;
 pub(crate) use transfers::Transfers;
+pub(crate) use trials::Requester;
 
 /// Access to the volumes on all hosts.
 #[derive(Clone)]
@@ -115,7 +118,7 @@ impl Volumes {
     fn contents(&self) -> Arc<dyn Contents> {
         match self.replica.simulated_contents.get() {
             Some(simulated) => simulated.clone(),
-            None => Arc::new(Busybox(self.clone())),
+            None => Arc::new(Commands(self.clone())),
         }
     }
 

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_fields::Fields as _;
-use allotment_machinery::backoff::exponential;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_volumes::{Failure, TRANSFER_LABEL, TransferPod};
@@ -13,87 +12,32 @@ use http::Method;
 use tokio::time::Instant;
 use tracing::debug;
 
-use super::Volumes;
 use super::site::Site;
 use crate::api::{Api, code, rejection};
 use crate::connections::{Connection, within_timeout};
 use crate::pull_secrets;
+use crate::sync::Leader;
 use crate::translate::namespace::SERVICE_ACCOUNT;
-use crate::translate::pod::own_pod;
 use crate::translate::pod::resources::HostRules;
+use crate::translate::pod::{drains, own_pod};
 use crate::translate::{list_of, scheduling};
 use crate::views::{Metadata, Pod};
 
 /// The NetworkPolicy that isolates transfer Pods. The copy of a tenant's policy has no dot in its name.
 const POLICY: &str = "transfer.deny";
-const START_TIMEOUT: Duration = Duration::from_secs(300);
 const STOP_TIMEOUT: Duration = Duration::from_secs(120);
-const FIRST_POLL_INTERVAL: Duration = Duration::from_millis(25);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// The interval while the host rejects a Pod, or ends it at once.
-const REJECTION_INTERVAL: Duration = Duration::from_secs(1);
-const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
-
-/// A transfer Pod with the connection to its host.
-#[derive(Clone, Copy)]
-pub(super) struct Located<'a> {
-    pub(super) site: &'a Site,
-    pub(super) pod: &'a TransferPod,
-}
 
 /// The state of a transfer Pod.
 pub(super) enum PodState {
     Running,
-    /// It starts, and the host may have named an obstacle.
-    Starting(Option<String>),
+    /// It has just been created or deleted.
+    Changing,
+    /// It exists, and does not run yet.
+    Starting(Object),
     /// The host has refused or ended it, for this cause.
     Rejected(String),
-}
-
-impl Volumes {
-    /// Returns once all of the Pods run. `report` gets what they wait for.
-    pub(super) async fn await_pods(
-        &self,
-        pods: &[Located<'_>],
-        report: &(dyn Fn(String) + Sync),
-    ) -> Result<(), Failure> {
-        let started = Instant::now();
-        let mut kept_alive = started;
-        let mut polls = 0;
-        loop {
-            let mut pause = exponential(FIRST_POLL_INTERVAL, POLL_INTERVAL, polls);
-            let mut running = Vec::new();
-            let mut obstacle = None;
-            for Located { site, pod } in pods {
-                match site.ensure_pod(pod).await? {
-                    PodState::Running => running.push(pod.mount(0)),
-                    PodState::Starting(cause) => obstacle = obstacle.or(cause),
-                    PodState::Rejected(cause) => {
-                        obstacle = Some(cause);
-                        pause = REJECTION_INTERVAL;
-                    }
-                }
-            }
-            if running.len() == pods.len() {
-                return Ok(());
-            }
-            let cause = obstacle.map(|cause| format!(": {cause}")).unwrap_or_default();
-            if started.elapsed() >= START_TIMEOUT {
-                return Err(Failure::permanent(format!("its transfer Pod has not started in five minutes{cause}")));
-            }
-            report(format!("a transfer Pod to start{cause}"));
-            if kept_alive.elapsed() >= KEEP_ALIVE_INTERVAL {
-                kept_alive = Instant::now();
-                for mount in &running {
-                    // The next poll replaces a Pod that has ended.
-                    _ = self.contents().keep_alive(mount).await;
-                }
-            }
-            tokio::time::sleep(pause).await;
-            polls += 1;
-        }
-    }
 }
 
 impl Site {
@@ -101,9 +45,9 @@ impl Site {
     pub(super) async fn ensure_pod(&self, desired: &TransferPod) -> Result<PodState, Failure> {
         let Some(pod) = self.pod(&desired.name).await? else {
             return match within_timeout(self.create_pod(desired)).await {
-                Ok(()) => Ok(PodState::Starting(None)),
+                Ok(()) => Ok(PodState::Changing),
                 // Another reader was faster, or the host has updated its quota.
-                Err(error) if code(&error) == Some(409) => Ok(PodState::Starting(None)),
+                Err(error) if code(&error) == Some(409) => Ok(PodState::Changing),
                 Err(error) => match rejection(&error) {
                     Some(message) => Ok(PodState::Rejected(message.to_owned())),
                     None => Err(self.failure(&error)),
@@ -111,21 +55,20 @@ impl Site {
             };
         };
         if pod.is_terminating() {
-            return Ok(PodState::Starting(None));
+            return Ok(PodState::Changing);
         }
         let containers = pod.list("status.containerStatuses");
         if is_finished(&pod) || containers.iter().any(|container| container.has("state.terminated")) {
             self.request(self.api().delete(Kind::Pod, &pod, None)).await?;
             return Ok(match Pod(&pod).phase() {
                 "Failed" => PodState::Rejected(format!("it has failed. {}", pod.text("status.message"))),
-                _ => PodState::Starting(None),
+                _ => PodState::Changing,
             });
         }
         if Pod(&pod).phase() == "Running" && !containers.iter().any(|container| container.has("state.waiting")) {
             return Ok(PodState::Running);
         }
-        let waiting = containers.iter().find_map(|container| container.field("state.waiting.message").as_str());
-        Ok(PodState::Starting(scheduling::scheduling_failure(&pod).or(waiting).map(str::to_owned)))
+        Ok(PodState::Starting(pod))
     }
 
     /// Starts the deletion of a Pod. If that fails, the Pod ends by itself.
@@ -177,7 +120,9 @@ impl Site {
         let quotas = api.list(Kind::ResourceQuota, name).await?;
         // Only root can keep the owners of files, so the namespace's range of users does not apply.
         let rules = HostRules::new(None, &ranges, &quotas);
-        let mut pod = own_pod(desired.render(&self.mark, &settings.busybox_image), settings, &namespace, &rules);
+        let mut pod = own_pod(desired.render(&self.mark, &settings.transfer_image), settings, &namespace, &rules);
+        drains::forbid_eviction(&mut pod);
+
         let secrets = self.pull_secrets(&desired.name).await?;
         let spec = pod.field_mut("spec");
         spec.set("imagePullSecrets", list_of(secrets.iter().map(|it| json!({"name": (Metadata(it).name())}))));
@@ -226,17 +171,19 @@ impl Site {
 }
 
 /// Deletes the transfer Pods of a host that have ended by themselves, because they keep their claims from being deleted.
-pub(crate) async fn sweep_pods(connection: Arc<Connection>, mark: String) {
+/// Also deletes the namespace of a trial that was interrupted.
+pub(crate) async fn sweep_pods(leader: Arc<Leader>, connection: Arc<Connection>) {
     let api = &connection.api;
+    let mark = &leader.replica.platform;
     loop {
         tokio::time::sleep(SWEEP_INTERVAL).await;
         let sweep = async {
-            for pod in list_pods(api, "", &mark).await? {
+            for pod in list_pods(api, "", mark).await? {
                 if is_finished(&pod) && !pod.is_terminating() {
                     api.delete(Kind::Pod, &pod, None).await?;
                 }
             }
-            Ok(())
+            leader.transfers.trials.sweep(&connection).await
         };
         if let Err(error) = within_timeout(sweep).await {
             debug!(%error, "did not delete the transfer Pods that have ended");

@@ -45,6 +45,11 @@ impl Site {
         &self.connection.settings
     }
 
+    /// Returns the platform's user name on the host.
+    pub(super) fn user(&self) -> &str {
+        &self.connection.user
+    }
+
     pub(super) fn is_restricted(&self) -> bool {
         self.settings().pod_security == "restricted"
     }

@@ -13,6 +13,7 @@ use tracing::warn;
 
 use super::Volumes;
 use super::attempt::Attempt;
+use super::trials::Trials;
 
 /// The shortest and the longest time between two notifications.
 const NOTIFY_INTERVAL: Duration = Duration::from_secs(1);
@@ -20,12 +21,13 @@ const REMINDER_INTERVAL: Duration = Duration::from_secs(30);
 /// The time after which a transfer ends if no reconcile asks for it.
 const UNWANTED_TIMEOUT: Duration = Duration::from_secs(300);
 const MAX_ATTEMPTS: u32 = 3;
-const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The running and the recently ended transfers, by their ID.
 pub(crate) struct Transfers {
     pub(crate) volumes: Volumes,
     pub(crate) turns: Turns,
+    pub(crate) trials: Trials,
     tasks: Tasks,
     known: Mutex<BTreeMap<String, Known>>,
 }
@@ -47,7 +49,8 @@ struct Shared {
 
 impl Transfers {
     pub(crate) fn new(volumes: Volumes, tasks: Tasks) -> Self {
-        Transfers { volumes, turns: Turns::default(), tasks, known: Mutex::default() }
+        let trials = Trials::new(volumes.clone(), tasks.clone());
+        Transfers { volumes, turns: Turns::default(), trials, tasks, known: Mutex::default() }
     }
 
     /// Starts a transfer unless it is known, and returns its state. After a crash, it skips the claims that are filled.

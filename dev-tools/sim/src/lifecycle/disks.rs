@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_fields::Fields as _;
-use allotment_volumes::{Chunks, Contents, Failure, Inventory, Mount, Room};
+use allotment_volumes::{Chunks, Contents, Failure, Fingerprint, Inventory, Mount, Room};
 use allotment_workloads::{Kind, Object};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -184,9 +184,10 @@ impl Disks {
 
 /// Describes files by their sizes and times, which do not show that a database ran during a read.
 fn inventory(content: &Content) -> Inventory {
-    match &content.last_write {
-        _ if content.defect == Some(Defect::HalfFilled) => Inventory { bytes: 1, entries: 1, digest: 0 },
-        Some(write) => Inventory { bytes: DATABASE_BYTES, entries: 2, digest: write.counter },
-        None => Inventory::default(),
-    }
+    let (bytes, modes) = match &content.last_write {
+        _ if content.defect == Some(Defect::HalfFilled) => (1, 0),
+        Some(write) => (DATABASE_BYTES, write.counter),
+        None => return Inventory::default(),
+    };
+    Inventory { bytes, files: Fingerprint { entries: 2, length: bytes, modes, owners: 0 } }
 }

@@ -1,4 +1,4 @@
-//! Runs a command as a container runtime would: with BusyBox, the container's mounts and its capabilities.
+//! Runs a command as a container runtime would: with the transfer image, the container's mounts and its capabilities.
 //!
 //! Each command gets its own mount, PID and network namespaces, and a root directory below the node's. The container's
 //! own command does not run.
@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use allotment_fields::Fields as _;
+use allotment_testutil::assets::transfer_image;
 use anyhow::{Context as _, Result, bail, ensure};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::{Api, Client};
@@ -17,11 +18,8 @@ use tokio::process::{Child, Command};
 
 use super::Storage;
 
-/// The copy that the test node uses, for runs that do not set `ALLOTMENT_BUSYBOX`.
-const TEST_NODE_BUSYBOX: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/assets/node/debian/bin/busybox");
-
 /// The capabilities that containerd grants by default, and that affect files.
-const DEFAULT_CAPABILITIES: [&str; 6] = ["CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "MKNOD", "SETFCAP"];
+const DEFAULT_CAPABILITIES: [&str; 7] = ["CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "MKNOD", "SETFCAP", "SETUID"];
 
 /// Takes the root directory and its mode, the capabilities, a triple for each mount, `--` and the command.
 ///
@@ -49,21 +47,8 @@ while [ "$1" != -- ]; do
 done
 shift
 mount --options "remount,bind,$root_mode" "$root"
-exec setpriv --bounding-set "$capabilities" "$root/bin/busybox" chroot "$root" /bin/env PATH=/bin "$@"
+exec setpriv --bounding-set "$capabilities" chroot "$root" /bin/env PATH=/bin "$@"
 "#;
-
-/// Creates the directory that becomes `/bin`.
-pub(super) fn create_image(dir: &Path) -> Result<()> {
-    let busybox = std::env::var_os("ALLOTMENT_BUSYBOX").map_or(TEST_NODE_BUSYBOX.into(), PathBuf::from);
-    let applets = std::process::Command::new(&busybox).arg("--list").output();
-    let applets = applets.context("cannot run BusyBox; set ALLOTMENT_BUSYBOX to the path of a static one")?;
-    fs::create_dir_all(dir)?;
-    fs::copy(&busybox, dir.join("busybox"))?;
-    for applet in String::from_utf8(applets.stdout)?.lines().filter(|applet| *applet != "busybox") {
-        symlink("busybox", dir.join(applet))?;
-    }
-    Ok(())
-}
 
 /// A container of a running Pod.
 pub(super) struct Container {
@@ -90,7 +75,7 @@ impl Container {
         let root = pod_dir.join("containers").join(spec.text("name"));
         create_root(&root)?;
 
-        let mut mounts = vec![Mount { mode: "ro", source: storage.dir.join("image"), target: root.join("bin") }];
+        let mut mounts = vec![Mount { mode: "ro", source: transfer_image().join("usr"), target: root.join("usr") }];
         for mount in spec.list("volumeMounts") {
             let volume = pod.list("spec.volumes").iter().find(|volume| volume["name"] == mount["name"]);
             let volume = volume.context("a mount names no volume")?;
@@ -156,8 +141,11 @@ fn create_root(root: &Path) -> Result<()> {
     if root.exists() {
         return Ok(());
     }
-    for dir in ["bin", "dev", "etc", "proc", "tmp"] {
+    for dir in ["dev", "etc", "proc", "tmp", "usr"] {
         fs::create_dir_all(root.join(dir))?;
+    }
+    for dir in ["bin", "lib", "lib64"] {
+        symlink(Path::new("usr").join(dir), root.join(dir))?;
     }
     for device in ["null", "zero", "urandom"] {
         fs::write(root.join("dev").join(device), "")?;

@@ -7,9 +7,6 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use allotment_testutil::polling::eventually;
-use anyhow::Result;
-
-use super::container;
 
 const NO_LIMIT: usize = usize::MAX;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -30,16 +27,15 @@ struct Throttle {
 }
 
 impl Storage {
-    pub(super) fn create(dir: &Path) -> Result<Self> {
-        container::create_image(&dir.join("image"))?;
+    pub(super) fn new(dir: &Path) -> Self {
         let throttle = Arc::new(Throttle { limit: AtomicUsize::new(NO_LIMIT), is_reached: AtomicBool::new(false) });
-        Ok(Storage {
+        Storage {
             dir: dir.to_owned(),
             is_full: AtomicBool::new(false),
             fails_writes: AtomicBool::new(false),
             commands: AtomicUsize::new(0),
             throttle,
-        })
+        }
     }
 
     /// Returns the volume that a claim names in `spec.volumeName`. A new one is empty.

@@ -8,7 +8,9 @@ use serde_json::{Value, json};
 
 use super::NODE_NAME;
 
-/// Starts each pending Pod that has BusyBox's image and claims, once all of those are bound.
+/// Starts each pending Pod that has the transfer image, once its claims are bound.
+///
+/// The node cannot pull the tag `missing`.
 pub(super) async fn start_pending(host: &Client) -> kube::Result<()> {
     let pending = ListParams::default().fields("status.phase=Pending");
     for pod in Api::<Pod>::all(host.clone()).list(&pending).await? {
@@ -24,15 +26,14 @@ pub(super) async fn start_pending(host: &Client) -> kube::Result<()> {
                 "target": {"name": NODE_NAME}});
             pods.create_subresource::<_, Value>("binding", &name, &PostParams::default(), &binding).await?;
         }
-        let running = json!({"metadata": {"uid": pod["metadata"]["uid"]}, "status": running_status(&pod)});
-        pods.patch_status(&name, &PatchParams::default(), &Patch::Merge(running)).await?;
+        let patch = json!({"metadata": {"uid": pod["metadata"]["uid"]}, "status": next_status(&pod)});
+        pods.patch_status(&name, &PatchParams::default(), &Patch::Merge(patch)).await?;
     }
     Ok(())
 }
 
 fn is_transfer_pod(pod: &Value) -> bool {
-    let has_busybox = pod.list("spec.containers").iter().all(|it| it.text("image").contains("busybox"));
-    has_busybox && !claim_names(pod).is_empty()
+    pod.list("spec.containers").iter().all(|it| it.text("image").contains("debian"))
 }
 
 fn claim_names(pod: &Value) -> Vec<&str> {
@@ -50,6 +51,16 @@ async fn are_claims_bound(host: &Client, namespace: &str, pod: &Value) -> kube::
         }
     }
     Ok(true)
+}
+
+fn next_status(pod: &Value) -> Value {
+    let container = &pod["spec"]["containers"][0];
+    if !container.text("image").ends_with(":missing") {
+        return running_status(pod);
+    }
+    let waiting = json!({"reason": "ErrImageNeverPull", "message": "the image is not present"});
+    json!({"containerStatuses": [{"name": container["name"], "image": container["image"], "imageID": "", "ready": false,
+        "restartCount": 0, "state": {"waiting": waiting}}]})
 }
 
 fn running_status(pod: &Value) -> Value {

@@ -28,7 +28,7 @@ const MAX_PLAIN_BYTES: usize = 4096;
 const LOCK_FILES: [&str; 2] = ["lock", "server.lock"];
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "generator: records the transfers of a release, as root and with BusyBox"]
+#[ignore = "generator: records the transfers of a release, as root and with the transfer image"]
 async fn record_transfers() {
     let program = PathBuf::from(read_variable("ALLOTMENT_RECORDED_PROGRAM"));
     let output = PathBuf::from(read_variable("ALLOTMENT_RECORDING"));

@@ -37,7 +37,7 @@ async fn assert_seeded(host: &Host, copy: &Client) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and BusyBox"]
+#[ignore = "needs root and the transfer image"]
 async fn copy_is_filled_once_and_before_its_pods_start() {
     kube_apiserver_in_soak!();
     let mut fixture = Fixture::new().await;
@@ -89,7 +89,7 @@ async fn copy_is_filled_once_and_before_its_pods_start() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "soak(slow): needs root and BusyBox"]
+#[ignore = "soak(slow): needs root and the transfer image"]
 async fn copies_wait_for_room_report_failures_and_serve_as_spares() {
     let fixture = Fixture::new().await;
     let host = Host::with_volumes(&fixture, "lab").await;

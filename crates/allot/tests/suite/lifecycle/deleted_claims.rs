@@ -115,7 +115,7 @@ async fn deleted_claims_outlast_sleeps_and_crashes_but_not_their_pods() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and BusyBox"]
+#[ignore = "needs root and the transfer image"]
 async fn snapshot_move_and_drain_copy_a_deleted_claim() {
     kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;

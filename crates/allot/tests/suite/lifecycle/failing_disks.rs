@@ -11,7 +11,7 @@ const CLAIM: &str = "data-db-0";
 const FAILURE: &str = "claim default/data-db-0: the storage of the new volume has failed to write";
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and BusyBox"]
+#[ignore = "needs root and the transfer image"]
 async fn no_transfer_succeeds_onto_a_disk_that_loses_writes() {
     kube_apiserver_in_soak!();
     if !Storage::can_fail_writes() {

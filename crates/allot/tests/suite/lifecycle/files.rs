@@ -148,7 +148,7 @@ async fn check_unfinished_uploads(fixture: &Fixture, file: &[u8]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and BusyBox"]
+#[ignore = "needs root and the transfer image"]
 async fn nightly_backup_restores_a_database_on_another_host() {
     let fixture = Fixture::new().await;
     let old = Host::with_volumes(&fixture, "old").await;
@@ -215,7 +215,7 @@ async fn check_crafted_file(fixture: &Fixture, jane: &Person<'_>, host: &Host) {
 fn recording_with_pod(pod: &Value) -> Vec<u8> {
     let recording = std::fs::read(format!("{ROOT}/{RECORDING}")).expect("a file");
     let mut rest = recording.as_slice();
-    let framing = Framing { magic: file::MAGIC, headers: &[file::HEADER], max_chunk_bytes: file::MAX_RECORD_BYTES };
+    let framing = Framing { magic: file::MAGIC, headers: file::HEADERS, max_chunk_bytes: file::MAX_RECORD_BYTES };
     let mut decoder = StreamDecoder::new(framing);
     let mut records: Vec<Vec<u8>> = std::iter::from_fn(|| decoder.next(&mut rest).expect("a record")).collect();
     let mut manifest: Value = serde_json::from_slice(&records[0][1..]).expect("a manifest");
@@ -248,7 +248,7 @@ fn run_backup_script(fixture: &Fixture, kubeconfig: &Path) -> PathBuf {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "soak(slow): needs root and BusyBox"]
+#[ignore = "soak(slow): needs root and the transfer image"]
 async fn import_leaves_nothing_after_a_crash_of_the_platform() {
     let fixture = Fixture::new().await;
     let host = Host::with_volumes(&fixture, "standard").await;

@@ -34,7 +34,7 @@ impl Host {
 
     /// Adds a host whose volumes have files, and which runs transfer Pods.
     ///
-    /// Mark the test `#[ignore = "needs root and BusyBox"]`.
+    /// Mark the test `#[ignore = "needs root and the transfer image"]`.
     pub(super) async fn with_volumes(fixture: &Fixture, name: &str) -> Self {
         Host::start(fixture, name, fixture.add_host_with_volumes(name).await).await
     }
@@ -80,7 +80,7 @@ impl Host {
 
     /// Returns the images of the host's Pods.
     pub(super) async fn pods(&self) -> Vec<Value> {
-        values::<Pod>(&self.client, "/spec/containers/0/image").await.into_iter().filter(|it| !is_probe(it)).collect()
+        values::<Pod>(&self.client, "/spec/containers/0/image").await.into_iter().filter(|it| !is_own(it)).collect()
     }
 
     pub(super) async fn volumes(&self) -> Vec<Value> {
@@ -100,8 +100,9 @@ pub(crate) fn config(name: &str) -> Value {
     json!({"apiVersion": version, "kind": "ProviderConfig", "metadata": {"name": name}})
 }
 
-fn is_probe(image: &Value) -> bool {
-    image.as_str().is_some_and(|image| image.contains("busybox"))
+/// Returns whether an image is that of a probe or a transfer.
+fn is_own(image: &Value) -> bool {
+    image.as_str().is_some_and(|image| image.contains("busybox") || image.contains("debian"))
 }
 
 async fn run_kubelet(host: Client, started: Arc<Mutex<Vec<String>>>) {

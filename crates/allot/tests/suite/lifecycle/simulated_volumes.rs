@@ -12,7 +12,7 @@ use crate::harness::{create, embedded_only};
 use crate::teams::Fixture;
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "soak(slow): needs root and BusyBox"]
+#[ignore = "soak(slow): needs root and the transfer image"]
 async fn simulated_host_runs_commands_with_the_mounts_of_a_pod() {
     embedded_only!("it tests the fixture");
     let fixture = Fixture::new().await;
@@ -26,7 +26,7 @@ async fn simulated_host_runs_commands_with_the_mounts_of_a_pod() {
     create(&claims, json!({"metadata": {"name": "data"}, "spec": claim})).await;
     let mounts =
         json!([{"name": "data", "mountPath": "/data"}, {"name": "data", "mountPath": "/view", "readOnly": true}]);
-    let spec = json!({"containers": [{"name": "main", "image": "busybox", "volumeMounts": mounts}],
+    let spec = json!({"containers": [{"name": "main", "image": "debian", "volumeMounts": mounts}],
         "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]});
     run_pod(&host.client, "transfer", spec, "Running").await;
 

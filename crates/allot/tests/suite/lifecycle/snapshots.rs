@@ -35,7 +35,7 @@ async fn wait_for_versions(host: &Host, count: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and BusyBox"]
+#[ignore = "needs root and the transfer image"]
 async fn data_survives_a_crash_and_outlives_its_source() {
     kube_apiserver_in_soak!();
     let mut fixture = Fixture::new().await;
@@ -102,7 +102,7 @@ async fn data_survives_a_crash_and_outlives_its_source() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and BusyBox"]
+#[ignore = "needs root and the transfer image"]
 async fn cancelled_or_failed_version_lets_the_pods_return_and_keeps_the_earlier_data() {
     kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;

@@ -68,7 +68,7 @@ async fn create_claim(cluster: &Client, name: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and BusyBox"]
+#[ignore = "needs root and the transfer image"]
 async fn tenant_moves_a_cluster_with_its_data_and_back() {
     kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
@@ -118,7 +118,7 @@ async fn tenant_moves_a_cluster_with_its_data_and_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "soak(slow): needs root and BusyBox"]
+#[ignore = "soak(slow): needs root and the transfer image"]
 async fn failed_and_cancelled_moves_leave_the_source_and_a_crash_delays_the_next() {
     let mut fixture = Fixture::new().await;
     let setup = Setup::new(&fixture).await;
@@ -171,7 +171,7 @@ async fn failed_and_cancelled_moves_leave_the_source_and_a_crash_delays_the_next
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "soak(slow): needs root and BusyBox"]
+#[ignore = "soak(slow): needs root and the transfer image"]
 async fn drain_moves_the_data_of_a_snapshot_within_its_teams_rules() {
     let fixture = Fixture::new().await;
     let setup = Setup::new(&fixture).await;
@@ -199,7 +199,7 @@ async fn drain_moves_the_data_of_a_snapshot_within_its_teams_rules() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root, BusyBox and kubectl"]
+#[ignore = "needs root, the transfer image and kubectl"]
 async fn guides_move_a_cluster_and_drain_its_host() {
     kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;

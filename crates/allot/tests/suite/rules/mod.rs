@@ -254,43 +254,43 @@ async fn ownership_of_an_api_group_holds_on_every_way() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "soak(slow): needs root and BusyBox"]
+#[ignore = "soak(slow): needs root and the transfer image"]
 async fn reservation_holds_on_the_ways_with_volumes() {
     check_row_with_volumes(Rule::Reservation).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "soak(slow): needs root and BusyBox"]
+#[ignore = "soak(slow): needs root and the transfer image"]
 async fn lock_holds_on_the_ways_with_volumes() {
     check_row_with_volumes(Rule::Lock).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "soak(slow): needs root and BusyBox"]
+#[ignore = "soak(slow): needs root and the transfer image"]
 async fn lifetime_holds_on_the_ways_with_volumes() {
     check_row_with_volumes(Rule::Lifetime).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "soak(slow): needs root and BusyBox"]
+#[ignore = "soak(slow): needs root and the transfer image"]
 async fn ceiling_holds_on_the_ways_with_volumes() {
     check_row_with_volumes(Rule::Ceiling).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "soak(slow): needs root and BusyBox"]
+#[ignore = "soak(slow): needs root and the transfer image"]
 async fn request_limit_holds_on_the_ways_with_volumes() {
     check_row_with_volumes(Rule::RequestLimit).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "soak(slow): needs root and BusyBox"]
+#[ignore = "soak(slow): needs root and the transfer image"]
 async fn cluster_limit_holds_on_the_ways_with_volumes() {
     check_row_with_volumes(Rule::ClusterLimit).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "soak(slow): needs root and BusyBox"]
+#[ignore = "soak(slow): needs root and the transfer image"]
 async fn team_quota_holds_on_the_ways_with_volumes() {
     check_row_with_volumes(Rule::TeamQuota).await;
 }

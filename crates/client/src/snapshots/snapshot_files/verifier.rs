@@ -4,7 +4,7 @@ use allotment_core::snapshots::file::{self, Manifest, Record, RecordDecoder, Rec
 use allotment_store::chunks::{Framing, FramingError, StreamDecoder};
 
 const FRAMING: Framing =
-    Framing { magic: file::MAGIC, headers: &[file::HEADER], max_chunk_bytes: file::MAX_RECORD_BYTES };
+    Framing { magic: file::MAGIC, headers: file::HEADERS, max_chunk_bytes: file::MAX_RECORD_BYTES };
 
 /// A flaw of a file.
 #[derive(Debug, thiserror::Error)]

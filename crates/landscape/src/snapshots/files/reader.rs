@@ -14,7 +14,7 @@ use super::pace::Pace;
 use super::refused;
 
 pub(super) const FRAMING: Framing =
-    Framing { magic: file::MAGIC, headers: &[file::HEADER], max_chunk_bytes: file::MAX_RECORD_BYTES };
+    Framing { magic: file::MAGIC, headers: file::HEADERS, max_chunk_bytes: file::MAX_RECORD_BYTES };
 
 /// The reader of one upload.
 pub(super) struct Reader {

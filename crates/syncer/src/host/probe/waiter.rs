@@ -6,14 +6,12 @@ use allotment_api::reasons::HostReason;
 use allotment_core::nodes::{ImageFault, PodWarning};
 use allotment_fields::Fields as _;
 use allotment_workloads::{Kind, Object, is_finished};
-use http::Method;
-use jiff::Timestamp;
 use tokio::time::Instant;
 
 use super::Outcome;
 use super::findings::failed;
 use crate::connections::Problem;
-use crate::host_namespace::HostNamespace;
+use crate::host_namespace::{HostNamespace, read_warning};
 use crate::sync::Leader;
 use crate::translate::scheduling::scheduling_failure;
 
@@ -80,19 +78,12 @@ impl Waiter<'_> {
     }
 
     async fn warning(&self, pod: &Object) -> Option<PodWarning> {
-        let path = Kind::Event.path(pod.namespace(), "");
-        let events = convert(&self.host.api.send(Method::GET, &path, None).await.ok()?)?;
-        PodWarning::of(&convert(pod)?, events.list("items"), Timestamp::MIN, self.leader.env.now())
+        read_warning(self.host.api, pod, self.leader.env.now()).await
     }
 }
 
 fn cannot_pull(cause: &str) -> Problem {
     failed(format!("the host cannot pull the probe's image: {cause}; set spec.busyboxImage"))
-}
-
-/// Returns an object in the JSON type of `core`.
-fn convert(object: &Object) -> Option<serde_json::Value> {
-    serde_json::from_slice(&object.to_value().to_vec()).ok()
 }
 
 /// Returns a Pod, unless the host has drained, preempted, evicted or rejected it.

@@ -16,6 +16,8 @@ use crate::translate::{list_of, pick};
 const OWNERS: &str = "metadata.ownerReferences";
 /// The Cluster Autoscaler keeps a node for a Pod whose controller it does not know, unless it has this annotation.
 const SAFE_TO_EVICT: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict";
+/// Karpenter does not consolidate the node of a Pod with this annotation.
+const DO_NOT_DISRUPT: &str = "karpenter.sh/do-not-disrupt";
 /// Annotation on a Pod: since when its node is being drained.
 pub(crate) const DRAIN_START: &str = "virtual.allotment.dev/drain-start";
 /// Label on a Pod that has delayed a drain for long enough. No budget selects it.
@@ -29,6 +31,12 @@ pub(super) fn set_owner(copy: &mut Value, namespace: &Object) {
     });
     copy.set(OWNERS, vec![owner]);
     copy.set_entry("metadata.annotations", SAFE_TO_EVICT, "true");
+}
+
+/// Keeps node autoscalers from evicting a Pod that ends by itself, and whose work would have to start again.
+pub(crate) fn forbid_eviction(pod: &mut Value) {
+    pod.set_entry("metadata.annotations", SAFE_TO_EVICT, "false");
+    pod.set_entry("metadata.annotations", DO_NOT_DISRUPT, "true");
 }
 
 /// Removes the effect of [`set_owner`] from `desired`. Applies it to `copy` if the source has gained or lost its controller.
