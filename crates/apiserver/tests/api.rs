@@ -11,6 +11,7 @@ mod conformance;
 mod cpu;
 mod disk;
 mod evictions;
+mod extremes;
 mod fixture;
 mod flow_control;
 mod hostile;

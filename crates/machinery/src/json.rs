@@ -38,6 +38,16 @@ pub enum Value {
 }
 
 impl Value {
+    /// Returns whether arrays and objects are nested more than `levels` deep.
+    pub fn is_deeper_than(&self, levels: usize) -> bool {
+        let exceeds = |inner: &Value| inner.is_deeper_than(levels - 1);
+        match self {
+            Value::Array(items) => levels == 0 || items.iter().any(exceeds),
+            Value::Object(map) => levels == 0 || map.iter().any(|(_, value)| exceeds(value)),
+            _ => false,
+        }
+    }
+
     /// Returns the map if this is an object.
     pub fn as_object(&self) -> Option<&Map> {
         match self {

@@ -9,12 +9,13 @@ use std::sync::Arc;
 use allotment_fields::Fields as _;
 use allotment_machinery::field::FieldError;
 use allotment_machinery::json::{self, Map, Value};
+use allotment_machinery::metadata as rules;
 use allotment_machinery::object::metadata_str;
 use allotment_machinery::schema::Interner;
 use allotment_store::TemplateEntry;
 
 use super::metadata::format_time;
-use super::store::{self, MAX_OBJECT_BYTES};
+use super::store;
 use super::{crds, create, decode, run_validation};
 use crate::crd::{self, NamesInUse};
 use crate::registry::{Kind, Operation, RegisteredResource};
@@ -58,9 +59,7 @@ impl ImportValidator {
         if let Some(marker) = version_marker().filter(|marker| marker.resource.as_str() == resource) {
             return Ok(marker);
         }
-        if body.len() > MAX_OBJECT_BYTES {
-            return Err(too_large());
-        }
+        store::check_size(body)?;
         let kind = self.find_kind(resource)?;
         let cost = json_cost(body);
         let defaults = kind.versions.iter().map(|version| version.schema.default_cost(cost)).max();
@@ -114,9 +113,7 @@ impl ImportValidator {
             defined = Some(kind.map_err(|errors| invalid(&resource, &object, &errors))?);
         }
         let body = store::encode_to_write(&resource, &mut object)?;
-        if body.bytes.len() > MAX_OBJECT_BYTES {
-            return Err(too_large());
-        }
+        store::check_size(&body.bytes)?;
         let namespace = metadata_str(&object, "namespace").unwrap_or_default().into();
         let name = metadata_str(&object, "name").unwrap_or_default().into();
         Ok(Validated { entry: TemplateEntry { resource: resource.kind.resource(), namespace, name, body }, defined })
@@ -192,9 +189,15 @@ fn with_health_check_port(resource: &RegisteredResource, object: &Map) -> Option
 
 /// Validates an object like a create, and its status like a write of that subresource.
 fn validate(cx: &Context, resource: &RegisteredResource, object: &Map) -> Result<(), ApiError> {
+    // A CRD can have become stricter since its objects were stored. It comes from the same file, so it protects nothing.
+    if resource.kind.custom {
+        let metadata = object.get("metadata").and_then(Value::as_object).cloned().unwrap_or_default();
+        let errors = rules::validate_create(&metadata, resource.kind.namespaced, resource.kind.strategy.name_rule());
+        return if errors.is_empty() { Ok(()) } else { Err(invalid(resource, object, &errors)) };
+    }
+
     create::validate(cx, resource, object)?;
-    // The schema of a custom resource has covered its status.
-    if resource.kind.custom || !resource.version().subresources.status {
+    if !resource.version().subresources.status {
         return Ok(());
     }
     let errors = resource.kind.strategy.validate(Operation::Update { old: object, subresource: "status" }, object);
@@ -204,8 +207,4 @@ fn validate(cx: &Context, resource: &RegisteredResource, object: &Map) -> Result
 fn invalid(resource: &RegisteredResource, object: &Map, errors: &[FieldError]) -> ApiError {
     let name = metadata_str(object, "name").unwrap_or_default();
     ApiError::invalid(resource.kind.storage_group(), &resource.kind.kind, name, errors)
-}
-
-fn too_large() -> ApiError {
-    ApiError::too_large(format_args!("the object exceeds the limit of {MAX_OBJECT_BYTES} bytes"))
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use allotment_machinery::gotext::go_quote;
 use allotment_machinery::json::{self, Map, Value};
-use allotment_machinery::object::{Encoded, metadata_mut};
+use allotment_machinery::object::{Encoded, metadata_mut, stored_metadata};
 use allotment_store::{Entry, Expect, Key, Resource, Revision, StoreError, Write};
 use bytes::Bytes;
 
@@ -17,6 +17,10 @@ use crate::status::{ApiError, Cause, Details, ErrorSubject};
 
 /// Maximum size of a stored object. It equals etcd's default limit, so objects can move to other API servers.
 pub(crate) const MAX_OBJECT_BYTES: usize = 1_572_864;
+/// The bytes that an object can have beyond that once it is being deleted, because the deletion adds metadata.
+const DELETION_BYTES: usize = 1024;
+/// The deepest nesting of a stored object. It leaves the parser room for the list or the review around the object.
+const MAX_OBJECT_DEPTH: usize = json::MAX_DEPTH - 8;
 
 /// A stored object that is decompressed lazily and at most once.
 pub(super) struct LazyObject<'a> {
@@ -125,11 +129,7 @@ pub(super) async fn get(cx: &Context, resource: &RegisteredResource, key: &Key) 
 
 /// Creates or replaces an object. Unless the write is part of a deletion, call [`Context::acquire_quota`] first.
 pub(super) async fn put(cx: &Context, key: Key, expect: Expect, body: Encoded) -> Result<Arc<Entry>, WriteError> {
-    if body.bytes.len() > MAX_OBJECT_BYTES {
-        return Err(WriteError::Failed(ApiError::too_large(format_args!(
-            "the object exceeds the limit of {MAX_OBJECT_BYTES} bytes"
-        ))));
-    }
+    check_size(&body.bytes).map_err(WriteError::Failed)?;
     let write = Write::Put { key: key.clone(), expect, body: body.clone() };
     let entry = match cx.server.store().commit(write).await {
         Ok(outcome) => outcome.entry,
@@ -145,6 +145,22 @@ pub(super) async fn put(cx: &Context, key: Key, expect: Expect, body: Encoded) -
         entry.ok_or_else(|| WriteError::Failed(ApiError::internal("the store did not return the written object")))?;
     cx.server.wait_for_cache_sync(&key.resource, entry.revision).await;
     Ok(entry)
+}
+
+/// Fails if an object is too large to store. One that was stored can always be marked as deleted.
+pub(super) fn check_size(body: &[u8]) -> Result<(), ApiError> {
+    if body.len() <= MAX_OBJECT_BYTES {
+        return Ok(());
+    }
+
+    let is_terminating = || {
+        let metadata = stored_metadata(body).and_then(|text| json::parse(text).ok());
+        metadata.is_some_and(|metadata| metadata.get("deletionTimestamp").is_some())
+    };
+    if body.len() <= MAX_OBJECT_BYTES + DELETION_BYTES && is_terminating() {
+        return Ok(());
+    }
+    Err(ApiError::too_large(format_args!("the object exceeds the limit of {MAX_OBJECT_BYTES} bytes")))
 }
 
 /// Deletes an object. Returns its final state at the deletion's revision, or `None` if the store's response was lost.
@@ -216,15 +232,25 @@ pub(super) fn encode(resource: &RegisteredResource, object: &Map) -> Result<Enco
 }
 
 /// Encodes an object for a write. As in Kubernetes, drops managedFields if the object would otherwise be too large.
+///
+/// The limit on nesting applies here, and not to the request, because managedFields, defaults and webhooks add levels.
 pub(super) fn encode_to_write(resource: &RegisteredResource, object: &mut Map) -> Result<Encoded, ApiError> {
     let encoded = encode(resource, object)?;
-    if encoded.bytes.len() <= MAX_OBJECT_BYTES {
+    if encoded.bytes.len() <= MAX_OBJECT_BYTES && !is_too_deep(object) {
         return Ok(encoded);
     }
-    match metadata_mut(object).and_then(|metadata| metadata.remove("managedFields")) {
-        Some(_) => encode(resource, object),
-        None => Ok(encoded),
+
+    if let Some(metadata) = metadata_mut(object) {
+        metadata.remove("managedFields");
     }
+    if is_too_deep(object) {
+        return Err(ApiError::bad_request(format!("the object is nested deeper than {MAX_OBJECT_DEPTH} levels")));
+    }
+    encode(resource, object)
+}
+
+fn is_too_deep(object: &Map) -> bool {
+    object.iter().any(|(_, field)| field.is_deeper_than(MAX_OBJECT_DEPTH - 1))
 }
 
 /// Converts stored bytes to the requested version, without `apiVersion` and `kind`.

@@ -99,7 +99,7 @@ pub fn decode(content: &[u8], api_version: &str, kind: &str) -> Result<Value, Pr
         map.insert("apiVersion", api_version);
         map.insert("kind", kind);
     }
-    if deeper_than(&object, MAX_DEPTH) { Err(ProtobufError::TooDeep) } else { Ok(object) }
+    if object.is_deeper_than(MAX_DEPTH) { Err(ProtobufError::TooDeep) } else { Ok(object) }
 }
 
 fn read_message(message: &'static Message, raw: &[u8]) -> Result<Value, ProtobufError> {
@@ -108,15 +108,6 @@ fn read_message(message: &'static Message, raw: &[u8]) -> Result<Value, Protobuf
     builtin::decode_with_metadata(message, &mut map)
         .map_err(|error| ProtobufError::Embedded { field: message.name.to_owned(), reason: error.message })?;
     Ok(Value::Object(map))
-}
-
-fn deeper_than(value: &Value, max_depth: usize) -> bool {
-    let inner = |value: &Value| max_depth == 0 || deeper_than(value, max_depth - 1);
-    match value {
-        Value::Array(items) => max_depth == 0 || items.iter().any(inner),
-        Value::Object(map) => max_depth == 0 || map.iter().any(|(_, value)| inner(value)),
-        _ => false,
-    }
 }
 
 /// `runtime.Unknown`

@@ -17,7 +17,7 @@ pub trait SharePolicy: Debug + Send + Sync + 'static {
     fn owners(&self, cluster: &Tenant) -> Vec<OwnedPart>;
 
     /// Returns how an owner deletes the parts that it has released, for error messages.
-    fn released_remedy(&self) -> String;
+    fn released_remedy(&self, owner: &str) -> String;
 
     /// Returns the storage limit that covers a namespace of the platform, if any.
     async fn platform_scope(&self, store: &dyn Store, namespace: &str) -> Result<Option<PlatformScope>, StoreError>;
@@ -68,7 +68,7 @@ impl PlatformScope {
         format!("{NAMESPACE_OWNER}{namespace}")
     }
 
-    pub(super) fn namespace_of(owner: &str) -> Option<&str> {
+    pub fn namespace_of(owner: &str) -> Option<&str> {
         owner.strip_prefix(NAMESPACE_OWNER)
     }
 }

@@ -113,7 +113,7 @@ impl ApiServer {
             && released > 0
             && let Some(policy) = policy
         {
-            let remedy = policy.released_remedy();
+            let remedy = policy.released_remedy(owner);
             error.message += &format!(". Clusters that {owner} has released still store {released} bytes; {remedy}");
         }
         result

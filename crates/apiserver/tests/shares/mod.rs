@@ -35,7 +35,7 @@ impl SharePolicy for ByLetter {
         Vec::from_iter((!cluster.is_platform()).then(|| OwnedPart { prefix: String::new(), owner, is_released }))
     }
 
-    fn released_remedy(&self) -> String {
+    fn released_remedy(&self, _owner: &str) -> String {
         "delete them".to_owned()
     }
 

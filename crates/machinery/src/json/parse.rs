@@ -7,8 +7,8 @@ use super::{Key, Map, Number, Value};
 use crate::field::{LazyPath, record_path};
 
 /// Maximum nesting depth of arrays and objects. It fits known real-world schemas, which use two levels per nested
-/// property, and is safe on a small thread stack.
-pub const MAX_DEPTH: usize = 256;
+/// property, and is safe on a small thread stack. It leaves room above 256 for `managedFields` and for a list.
+pub const MAX_DEPTH: usize = 272;
 
 /// Length up to which a literal without an exponent cannot overflow an `f64`.
 const SAFE_DIGITS: usize = 300;

@@ -64,6 +64,13 @@ pub(super) struct Rejection {
     pub(super) public_cause: String,
 }
 
+impl Rejection {
+    /// Replaces a rejection of the file's content with the damage that has caused it, if there is any.
+    pub(super) async fn unless_damaged(self, reader: &mut Reader) -> Self {
+        reader.find_damage().await.map_or(self, Rejection::from)
+    }
+}
+
 impl From<ApiError> for Rejection {
     fn from(error: ApiError) -> Self {
         Rejection { public_cause: error.message.clone(), error }
@@ -124,7 +131,11 @@ impl<'a> Destination<'a> {
                 }
                 // The user's other requests have taken their share of the memory.
                 Err(error) if error.code == 429 => return Err(error.into()),
-                Err(error) => objects.leave_out(&resource, &body, &error, options)?,
+                Err(error) => {
+                    if let Err(rejection) = objects.leave_out(&resource, &body, &error, options) {
+                        return Err(rejection.unless_damaged(reader).await);
+                    }
+                }
             }
             received = received + Usage { objects: 1, bytes };
             if unreserved.objects >= MAX_BATCH_OBJECTS as u64 || unreserved.bytes >= MAX_BATCH_BYTES as u64 {
@@ -135,8 +146,10 @@ impl<'a> Destination<'a> {
             tokio::task::coop::consume_budget().await;
         }
         self.reserve_last(&mut objects, unreserved.objects as usize)?;
-        objects.check_namespaces(options)?;
-        Ok(objects)
+        match objects.check_namespaces(options) {
+            Ok(()) => Ok(objects),
+            Err(rejection) => Err(rejection.unless_damaged(reader).await),
+        }
     }
 
     /// Counts the last `count` objects against the namespace's limits, together with those of its other imports.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use allotment_apiserver::service::StreamBody;
 use allotment_apiserver::status::ApiError;
@@ -9,12 +10,16 @@ use allotment_core::snapshots::file::{self, Manifest, Record, RecordDecoder, Rec
 use allotment_store::chunks::{Framing, StreamDecoder};
 use bytes::{Buf as _, Bytes};
 use futures::StreamExt as _;
+use tokio::time::timeout;
 
 use super::pace::Pace;
 use super::refused;
 
 pub(super) const FRAMING: Framing =
     Framing { magic: file::MAGIC, headers: file::HEADERS, max_chunk_bytes: file::MAX_RECORD_BYTES };
+
+/// The time for which the rest of a refused file is read. The user waits for the error meanwhile.
+const DAMAGE_SEARCH_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The reader of one upload.
 pub(super) struct Reader {
@@ -63,6 +68,17 @@ impl Reader {
             None => self.records.finish().map_err(flawed),
             Some(_) => Err(unexpected()),
         }
+    }
+
+    /// Reads the rest of a file that was refused, and returns its flaw if it is damaged.
+    ///
+    /// The checksum comes last, so a changed byte first shows as an invalid object or archive.
+    pub(super) async fn find_damage(&mut self) -> Option<ApiError> {
+        let read_to_end = async {
+            while self.next_payload().await?.is_some() {}
+            Ok(())
+        };
+        timeout(DAMAGE_SEARCH_TIMEOUT, read_to_end).await.ok()?.err()
     }
 
     async fn next_payload(&mut self) -> Result<Option<Vec<u8>>, ApiError> {

@@ -156,8 +156,7 @@ async fn invalid_object_fails_the_import_or_is_left_out() {
         ("configmaps", json!({"data": {"large": "x".repeat(1_600_000)}}), "exceeds the limit"),
         ("secrets", json!({"metadata": {"name": "database"}}), "same name or UID"),
         ("pods", json!({"spec": {"containers": []}}), "spec.containers"),
-        ("widgets.example.com", json!({"spec": {"size": 0}}), "spec.size"),
-        ("widgets.example.com", json!({"spec": {"size": 13}}), "self.size != 13"),
+        ("widgets.example.com", json!({"metadata": {"name": "../extra"}}), "metadata.name"),
         ("gadgets.example.com", json!({}), "defines its kind"),
         ("tokenreviews.authentication.k8s.io", json!({}), "defines its kind"),
         ("markers", json!({}), "defines its kind"),
@@ -169,6 +168,31 @@ async fn invalid_object_fails_the_import_or_is_left_out() {
         let imported = fixture.import(with_object(resource, object), &skipping).await.unwrap();
         assert!(imported.objects.len() == 6 && imported.warnings[0].contains(expected), "{:?}", imported.warnings);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn custom_resource_from_before_a_stricter_schema_is_imported() {
+    let fixture = Fixture::new().await;
+    // The first breaks the schema's minimum, and the second its rule.
+    for size in [0, 13] {
+        let upload = with_object("widgets.example.com", json!({"spec": {"size": size}}));
+        let imported = fixture.import(upload, &ImportOptions::default()).await.unwrap();
+        assert_eq!(imported.find("extra").and_then(|widget| widget.int("spec.size")), Some(size));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn object_whose_managed_fields_are_nested_beyond_256_levels_is_imported() {
+    let fields = format!("{}{{}}{}", r#"{"f:a":"#.repeat(256), "}".repeat(256));
+    let entry = format!(r#"{{"manager":"m","operation":"Update","fieldsType":"FieldsV1","fieldsV1":{fields}}}"#);
+    let metadata = format!(r#"{{"name":"extra","namespace":"default","uid":"extra","managedFields":[{entry}]}}"#);
+    let upload = with_records(vec![format!("Owidgets.example.com\n{{\"metadata\":{metadata}}}")]);
+
+    let user = UserInfo { name: "jane".to_owned(), ..UserInfo::default() };
+    let fixture = Fixture::new().await;
+    let received = receive(&fixture, "team", &user, upload).await.unwrap();
+    let extra = received.kept.iter().find(|entry| &*entry.name == "extra").unwrap();
+    assert!(received.filter.render(extra).is_some());
 }
 
 #[tokio::test(start_paused = true)]
@@ -211,7 +235,7 @@ async fn endless_file_is_refused_after_a_few_bytes() {
     for (body, expected) in [
         (endless(long_record), "damaged"),
         (endless([RECORDING, b"more".as_slice()].concat()), "damaged"),
-        (endless(b"allotment-snapshot 2\n".to_vec()), "newer release"),
+        (endless(b"allotment-snapshot 3\n".to_vec()), "newer release"),
         (endless(b"allotment-backup 1\n0000".to_vec()), "another kind"),
         (endless(RECORDING[..1000].to_vec()), "stalled"),
     ] {
@@ -245,6 +269,20 @@ async fn any_damage_is_refused() {
             reader.finish().await
         };
         assert_eq!(read.await.map_err(|error| error.code), Err(422), "seed {seed}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn changed_byte_is_reported_as_damage_and_not_as_an_invalid_object() {
+    let fixture = Fixture::new().await;
+    for seed in 0..200 {
+        let rng = &mut Rng::from_seed(seed);
+        let mut damaged = RECORDING.to_vec();
+        let index = file::HEADER.len() + rng.below(damaged.len() - file::HEADER.len());
+        damaged[index] ^= 1 << rng.below(8);
+
+        let error = fixture.import(body(&damaged, 4000), &ImportOptions::default()).await.unwrap_err().error;
+        assert!(error.message.ends_with(file::ADVICE), "seed {seed}: {error}");
     }
 }
 

@@ -48,7 +48,8 @@ impl<'a> Unpacker<'a> {
         for volume in listed {
             let mut all = objects.of_resource(CLAIMS);
             let claim = all.find(|it| *it.namespace == *volume.namespace && *it.name == *volume.name);
-            claims.push(claim.cloned().ok_or_else(|| missing_claim(volume))?);
+            let Some(claim) = claim else { return Err(reader.find_damage().await.unwrap_or(missing_claim(volume))) };
+            claims.push(claim.clone());
         }
         let pods: Vec<_> = objects.of_resource("pods").cloned().collect();
         let claims = FileClaims::plan(&claims, &pods).map_err(volume_failure)?;
@@ -61,10 +62,15 @@ impl<'a> Unpacker<'a> {
         for volume in listed {
             let claim = find_claim(&data, volume)?;
             let (sender, receiver) = mpsc::channel(1);
-            let filling = self.volumes.fill(&data, &claim, receiver.map(Ok).boxed()).map_err(volume_failure);
+            let mut has_failed = false;
+            let filling = self.volumes.fill(&data, &claim, receiver.map(Ok).boxed());
+            let filling = filling.inspect_err(|_| has_failed = true).map_err(volume_failure);
             // The first failure ends both. A flaw of the file comes first, because it also cuts the archive short.
-            let ((), bytes) = futures::future::try_join(forward(reader, sender), Box::pin(filling)).await?;
-            sizes.insert(claim.name, bytes);
+            match futures::future::try_join(forward(reader, sender), Box::pin(filling)).await {
+                Ok(((), bytes)) => sizes.insert(claim.name, bytes),
+                Err(error) if has_failed => return Err(reader.find_damage().await.unwrap_or(error)),
+                Err(error) => return Err(error),
+            };
         }
         Ok(Unpacked { data, sizes })
     }
