@@ -19,13 +19,13 @@ Examples:
   allot up
   allot up --detach
   allot up --config allot.yaml
-  allot up --keep --audit-log-path audit.log
+  allot up --unset audit-log-path
   allot up --data-dir ./platform --kubeconfig platform.kubeconfig --listen 127.0.0.1:7443
   allot up --leaf-lifetime 7d --access-token-lifetime 1h
   allot up --etcd-servers http://127.0.0.1:2379 --listen 0.0.0.0:7443 --url https://allot.example.com
 
-Runs until you press Ctrl-C or run `allot down`. A restart with the same data directory keeps all clusters and the \
-address. Without settings, it also keeps the previous flags. With settings, it replaces them unless you pass --keep.")]
+Runs until you press Ctrl-C or run `allot down`. A restart with the same data directory keeps all clusters, the \
+address and the previous flags. A new flag adds to them, or replaces the one with its name.")]
 pub(crate) struct Up {
     /// Run in the background, and return when the platform is ready
     #[arg(short, long)]
@@ -39,8 +39,8 @@ pub(crate) struct Up {
     /// YAML file that maps the names of flags to values. Flags override it [default: the previous file]
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Add the other flags to those of the previous start
-    #[arg(long)]
+    /// Keep the flags of the previous start, which is the default
+    #[arg(long, hide = true)]
     keep: bool,
     /// Keep the flags of the previous start except this one, such as `audit-log-path`. Repeatable
     #[arg(long, value_name = "NAME", value_delimiter = ',')]

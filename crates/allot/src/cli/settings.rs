@@ -24,8 +24,6 @@ pub(crate) struct Settings {
     /// The flags that carry over from the previous start.
     pub(crate) kept: Vec<String>,
     from_file: Vec<String>,
-    /// The previous flags that no longer apply, although the user did not name them.
-    pub(crate) dropped: Vec<String>,
 }
 
 impl Settings {
@@ -61,7 +59,7 @@ impl Settings {
     /// Says how to change the settings that are not on the command line, if there are any.
     pub(crate) fn hint(&self) -> Option<String> {
         let kept = self.kept.iter().any(|flag| name(flag) != "config").then(|| {
-            "the previous flags were used; to change one, run `allot up` with `--keep --NAME=VALUE` or `--unset NAME`"
+            "the previous flags were used; to change one, run `allot up` with `--NAME=VALUE` or `--unset NAME`"
                 .to_owned()
         });
         let file = self
@@ -75,17 +73,11 @@ impl Settings {
         let usage = |error: anyhow::Error| Failure { code: Code::Usage, error };
         let given = flags::given(up)?;
         let unset: Vec<&str> = up.get_many::<String>("unset").into_iter().flatten().map(|it| name(it)).collect();
-        let keeps_all = given.is_empty() || is_set("keep") || !unset.is_empty();
-        let mut previous = match previous {
-            _ if is_set("reset") => Vec::new(),
-            Err(failure) if keeps_all => return Err(failure),
-            previous => previous.unwrap_or_default(),
-        };
-        let without_effect: Vec<&str> = unset.iter().copied().filter(|name| !has(&previous, name)).collect();
-        previous.retain(|flag| !has(&given, name(flag)) && !unset.contains(&name(flag)));
-        let (kept, dropped) = previous.into_iter().partition(|flag| keeps_all || name(flag) == "config");
+        let mut kept = if is_set("reset") { Vec::new() } else { previous? };
+        let without_effect: Vec<&str> = unset.iter().copied().filter(|name| !has(&kept, name)).collect();
+        kept.retain(|flag| !has(&given, name(flag)) && !unset.contains(&name(flag)));
 
-        let mut settings = Settings { given, kept, dropped, from_file: Vec::new() };
+        let mut settings = Settings { given, kept, from_file: Vec::new() };
         settings.read_file().map_err(usage)?;
         for name in without_effect {
             settings.check_unset(name).map_err(|error| usage(error.context(format!("--unset {name}"))))?;
@@ -104,14 +96,17 @@ impl Settings {
         if let Some(path) = self.file().filter(|_| has(&self.from_file, name)) {
             anyhow::bail!("this setting is in {}; remove it there", path.display());
         }
-        anyhow::ensure!(name != "listen", "the platform always has an address; to change it, pass --keep --listen");
+        anyhow::ensure!(name != "listen", "the platform always has an address; to change it, pass --listen");
         Ok(())
     }
 
     fn read_file(&mut self) -> anyhow::Result<()> {
         let mut flags = self.file().map(file::read).transpose()?.unwrap_or_default();
+        // A file on the command line is the newer decision.
+        if has(&self.given, "config") {
+            self.kept.retain(|flag| !has(&flags, name(flag)));
+        }
         flags.retain(|flag| !has(&self.given, name(flag)) && !has(&self.kept, name(flag)));
-        self.dropped.retain(|flag| !has(&flags, name(flag)));
         self.from_file = flags;
         Ok(())
     }
@@ -167,18 +162,16 @@ mod tests {
     }
 
     #[test]
-    fn previous_flag_is_kept_removed_by_name_or_reported() {
+    fn previous_flag_is_kept_unless_it_is_named() {
         let previous = "--audit-log-path=- --environment=a";
-        for (given, all, dropped) in [
-            ("-d --data-dir d", previous, ""),
-            ("--environment b", "--environment=b", "--audit-log-path=-"),
-            ("--keep --environment b", "--environment=b --audit-log-path=-", ""),
-            ("--keep --audit-policy-file /p", "--audit-policy-file=/p --audit-log-path=- --environment=a", ""),
-            ("--unset audit-log-path,simulate-rollouts", "--environment=a", ""),
-            ("--reset", "", ""),
+        for (given, all) in [
+            ("-d --data-dir d", previous),
+            ("--environment b", "--environment=b --audit-log-path=-"),
+            ("--keep --audit-policy-file /p", "--audit-policy-file=/p --audit-log-path=- --environment=a"),
+            ("--unset audit-log-path,simulate-rollouts", "--environment=a"),
+            ("--reset --environment b", "--environment=b"),
         ] {
-            let settings = combine(previous, given).unwrap();
-            assert_eq!([settings.all().join(" "), settings.dropped.join(" ")], [all, dropped], "{given}");
+            assert_eq!(combine(previous, given).unwrap().all().join(" "), all, "{given}");
         }
         assert!(combine(previous, "--unset enviroment").unwrap_err().contains("did you mean \"environment\""));
         let error = combine("--audit-log-path=- --audit-policy-file=/p", "--unset audit-log-path").unwrap_err();
@@ -191,10 +184,12 @@ mod tests {
         std::fs::write(&file, "{audit-log-path: '-', environment: a}").unwrap();
         let config = format!("--config={}", file.path().display());
 
-        let settings = combine(&format!("{config} --audit-log-path=/old"), "--environment b").unwrap();
-        assert_eq!(settings.all().join(" "), format!("--environment=b {config} --audit-log-path=-"));
+        let settings = combine("--audit-log-path=/old", &format!("{config} --environment b")).unwrap();
+        assert_eq!(settings.all().join(" "), format!("{config} --environment=b --audit-log-path=-"));
         assert_eq!(settings.to_record().join(" "), format!("{config} --environment=b"));
-        assert!(settings.dropped.is_empty());
+        assert!(
+            combine(&format!("{config} --environment=b"), "").unwrap().all().contains(&"--environment=b".to_owned())
+        );
         assert!(combine(&config, "--unset environment").unwrap_err().contains("remove it there"));
         assert!(combine(&config, "--unset config").unwrap().all().is_empty());
     }

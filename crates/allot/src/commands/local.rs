@@ -40,7 +40,7 @@ pub(super) async fn detach(daemon: &Daemon, settings: &Settings) -> Outcome {
         }
         Start::AlreadyRunning => note(&format!("The platform is already running at {url}.")),
         Start::Started => {
-            report_settings(daemon, settings);
+            report_settings(settings);
             note(&format!("Started the platform at {url}. To stop it, run `allot down{flag}`.\n"));
         }
     }
@@ -80,7 +80,7 @@ pub(super) async fn start_and_connect(
         }
         if lacks_flag && daemon.is_in_use() {
             let restart =
-                format!("allot down{} && {} --keep {LOCAL_NODES_FLAG}", data_dir_flag(daemon), start_command(daemon));
+                format!("allot down{} && {} {LOCAL_NODES_FLAG}", data_dir_flag(daemon), start_command(daemon));
             return Err(anyhow!("the platform runs without {LOCAL_NODES_FLAG}; restart it with `{restart}`").into());
         }
         let extra_flag = lacks_flag.then_some(LOCAL_NODES_FLAG);
@@ -105,8 +105,7 @@ pub(super) fn assets(flags: &[String]) -> Assets {
 /// Starts the default platform with the flags of its last start and `extra_flag`, unless it is running.
 pub(super) async fn ensure_running(daemon: &Daemon, extra_flag: Option<&str>) -> Outcome {
     let flags = Settings::after_restart(daemon);
-    let mut arguments: Vec<OsString> =
-        vec!["up".into(), "--keep".into(), "--data-dir".into(), daemon.data_dir().into()];
+    let mut arguments: Vec<OsString> = vec!["up".into(), "--data-dir".into(), daemon.data_dir().into()];
     arguments.extend(extra_flag.map(OsString::from));
     let previous = daemon.address();
     let is_new = previous.is_none();
@@ -125,7 +124,7 @@ pub(super) async fn ensure_running(daemon: &Daemon, extra_flag: Option<&str>) ->
         }
         Ok(Start::AlreadyRunning) => Ok(()),
         Err(failure) if failure.code == Code::AddressInUse => {
-            let hint = format!("to change the address, run `{} --keep --listen IP:PORT`", start_command(daemon));
+            let hint = format!("to change the address, run `{} --listen IP:PORT`", start_command(daemon));
             Err(with_hint(&failure, &hint))
         }
         Err(failure) => {
@@ -161,16 +160,10 @@ fn with_hint(failure: &Failure, hint: &str) -> Failure {
     Failure::new(failure.code, format!("{:#}\nhint: {hint}", failure.error))
 }
 
-/// Names the previous flags that a server has started with, and warns about those that it lacks.
-pub(super) fn report_settings(daemon: &Daemon, settings: &Settings) {
+/// Names the previous flags that a server has started with.
+pub(super) fn report_settings(settings: &Settings) {
     if !settings.kept.is_empty() {
         note(&format!("Kept the previous flags{}", quote_flags(&settings.kept)));
-    }
-    if !settings.dropped.is_empty() {
-        let flags = quote_flags(&settings.dropped);
-        let command = start_command(daemon);
-        note(&format!("warning: the platform now runs without its previous flags{flags}"));
-        note(&format!("hint: to restore them, stop it and run `{command} --keep{flags}`"));
     }
 }
 

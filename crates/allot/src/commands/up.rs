@@ -122,7 +122,7 @@ async fn serve(
     if let Err(failure) = daemon.record_flags(&settings.to_record()) {
         tracing::warn!(error = %format!("{:#}", failure.error), "failed to record the flags, repeat them at a restart");
     }
-    local::report_settings(daemon, settings);
+    local::report_settings(settings);
     if let Some(path) = pid_file {
         let written = write_private(path, format!("{}\n", std::process::id()).as_bytes());
         if let Err(error) = written {

@@ -253,6 +253,10 @@ impl Server {
             return server;
         }
         command.arg("up").arg("--kubeconfig").arg(env.kubeconfig()).args(flags);
+        // As in external mode, the flags of a start replace those of the last one.
+        if !flags.is_empty() && !flags.contains(&"--unset") {
+            command.arg("--reset");
+        }
         Server::launch(env, command, "log").await
     }
 

@@ -104,8 +104,12 @@ fn restart_repeats_the_flags_of_the_last_start() {
 
     std::fs::rename(home.0.path().join("keys"), home.0.path().join("moved")).expect("the key file");
     home.check("create cluster audited", 1, "hint: the previous flags were used");
-    let dropped = "warning: the platform now runs without its previous flags --audit-log-path=";
-    home.check("up -d --listen 127.0.0.1:0 --encryption-key-file moved", 0, dropped);
+    // A new flag must not end the audit log.
+    home.check(
+        "up -d --listen 127.0.0.1:0 --encryption-key-file moved",
+        0,
+        "Kept the previous flags --audit-log-path=",
+    );
     home.check("status", 0, "/moved");
     home.check("down", 0, "Stopped");
 

@@ -14,7 +14,7 @@ use crate::cli::line::KIND_CONFIG_TIP;
 
 /// Returns the file's settings as flags. The error names every invalid key.
 pub(super) fn read(path: &Path) -> anyhow::Result<Vec<String>> {
-    let fix = "restore the file, or run `allot up` with `--keep --config FILE` or `--unset config`";
+    let fix = "restore the file, or run `allot up` with `--config FILE` or `--unset config`";
     let text = read_text(path)
         .map_err(|error| anyhow!("cannot read the configuration file {}: {error}\nhint: {fix}", path.display()))?;
     parse(&text, path.parent().unwrap_or(path)).with_context(|| path.display().to_string())
@@ -22,7 +22,10 @@ pub(super) fn read(path: &Path) -> anyhow::Result<Vec<String>> {
 
 fn parse(text: &str, dir: &Path) -> anyhow::Result<Vec<String>> {
     let documents = yaml::parse_stream(text)?;
-    let Some(document) = documents.first() else { return Ok(Vec::new()) };
+    // A failed edit or download would otherwise turn off the audit log.
+    let Some(document) = documents.first() else {
+        bail!("the file is empty; restore its settings, write {{}} for none, or pass `--unset config`");
+    };
     let (Value::Object(settings), 1) = (&document.value, documents.len()) else {
         bail!("expected one mapping, with lines such as `audit-log-path: audit.log`");
     };
@@ -76,7 +79,7 @@ mod tests {
     #[test]
     fn keys_become_flags() {
         for (text, expect) in [
-            ("# nothing", ""),
+            ("{}", ""),
             ("{simulate-rollouts: true, local-nodes: false}", "--simulate-rollouts"),
             ("audit-policy-file: policy.yaml", "--audit-policy-file=/etc/allot/policy.yaml"),
             ("user-max-watches: 5", "--user-max-watches=5"),
@@ -90,6 +93,7 @@ mod tests {
     fn errors_name_the_key_and_the_fix() {
         for (text, expect) in [
             ("auditLogPath: a", "auditLogPath: unknown setting; did you mean \"audit-log-path\"?"),
+            ("# nothing", "the file is empty"),
             ("data-dir: a", "data-dir: not a setting"),
             ("simulate-rollouts: 1", "simulate-rollouts: must be true or false"),
             ("url: a", "url: expected https://HOST or https://HOST:PORT"),

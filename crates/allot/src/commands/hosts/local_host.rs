@@ -287,7 +287,7 @@ pub(super) async fn delete_cluster(scope: &Scope) -> anyhow::Result<Option<Strin
         let name = host.name_any();
         return Ok(Some(format!("Cluster {CLUSTERS_NAMESPACE}/{REQUEST} remains, because host {name} uses it.")));
     }
-    Ok(Some(deletion::delete(&scope, &request).await?))
+    Ok(Some(deletion::delete(&scope, &request).await?.to_string()))
 }
 
 fn uses(host: &HostConfig, request: &ClusterRequest) -> bool {

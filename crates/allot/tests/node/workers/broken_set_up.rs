@@ -66,7 +66,7 @@ fn set_up_names_each_fault_and_recovers() {
     laptop.break_tool("ptp", BROKEN_PLUGIN);
     as_root(&format!("mount --options remount,size=4g {data}"));
 
-    laptop.run("allot down; allot up --detach --keep");
+    laptop.run("allot down; allot up --detach");
     laptop.set_up_fails_with("no route today");
     laptop.repair_tool("ptp");
 

@@ -65,7 +65,7 @@ fn create_cluster_adds_the_flag_and_scales() {
     allot(&up).unwrap();
     allot("create cluster plain").unwrap();
     let error = allot("create cluster real --nodes 2").unwrap_err();
-    assert!(error.contains("allot down && allot up --detach --keep --local-nodes"), "{error}");
+    assert!(error.contains("allot down && allot up --detach --local-nodes"), "{error}");
     allot("down").unwrap();
 
     let cluster = Kubectl::with_file(home.path().join(".kube/allot/real.kubeconfig"));

@@ -110,7 +110,7 @@ fn ordinary_user_runs_an_application_and_keeps_its_data() {
 
     laptop.run("allot down");
     let taken = TcpListener::bind("127.0.0.1:7080").unwrap();
-    let starting = laptop.run("allot up --detach --keep; allot get clusters --all-namespaces");
+    let starting = laptop.run("allot up --detach; allot get clusters --all-namespaces");
     assert!(starting.lines().any(|line| line.contains("local-host") && line.contains("Starting")), "{starting}");
     laptop.wait_for("allot get clusters", "cannot listen on 127.0.0.1:7080: address in use");
     assert!(laptop.run("allot doctor || true").contains("set spec.network.ingressPort"));
@@ -122,7 +122,7 @@ fn ordinary_user_runs_an_application_and_keeps_its_data() {
     // A control plane that survives shows the node as ready. After a power loss, everything has ended at once.
     for outage in [kill_node.to_owned(), format!("{kill_node}\n{kill_control_plane}")] {
         laptop.run(&outage);
-        laptop.wait_for("allot up --detach --keep", "Started the platform");
+        laptop.wait_for("allot up --detach", "Started the platform");
         let listed = laptop.run("allot get clusters");
         assert!(listed.contains(" Starting "), "{listed}");
         let hosts = laptop.run("allot get hosts");

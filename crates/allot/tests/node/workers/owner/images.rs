@@ -89,7 +89,7 @@ fn clusters_keep_their_images() {
     // From here on, the tag stands for another build on the host.
     laptop.run("allot create snapshot golden --cluster dev");
     laptop.run(&format!("allot load image {} --cluster local", write_build(&laptop, "other")));
-    laptop.run("allot sleep cluster dev; allot delete images --unused; allot down; allot up --detach --keep");
+    laptop.run("allot sleep cluster dev; allot delete images --unused; allot down; allot up --detach");
     laptop.wait_for("allot wake cluster dev", "awake");
     assert_runs(&laptop, &run_once("woken"), "next");
     // A cluster that has not loaded the tag `latest` would pull it.

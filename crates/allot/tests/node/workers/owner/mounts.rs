@@ -102,7 +102,7 @@ fn virtual_cluster_uses_a_directory_and_never_changes_it() {
     laptop.wait_for("kubectl exec reader -- cat /app/page.txt", "second");
 
     // After a restart, a Pod waits for a missing directory.
-    laptop.run("allot down; rmdir $HOME/data; allot up --detach --keep");
+    laptop.run("allot down; rmdir $HOME/data; allot up --detach");
     laptop.wait_for("kubectl exec reader -- cat /app/page.txt", "second");
     laptop.wait_for("allot explain cluster dev", "does not exist on the platform's machine");
     laptop.fails("kubectl exec viewer -- true", &[]);

@@ -94,7 +94,7 @@ fn tilt_deploys_through_the_registry() {
     // Another program takes the port while the platform is down.
     laptop.run("kubectl delete deployment site; allot down");
     let taken = TcpListener::bind("127.0.0.1:5001").unwrap();
-    laptop.run("allot up --detach --keep");
+    laptop.run("allot up --detach");
     laptop.wait_for("allot get clusters", "cannot listen on 127.0.0.1:5001: address in use");
     laptop.fails(create, &["spec.network.registryPort", "edit nodepool"]);
     laptop.wait_for(&format!("! {ANNOUNCEMENT}"), "NotFound");
