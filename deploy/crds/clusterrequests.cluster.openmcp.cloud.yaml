@@ -173,6 +173,9 @@ spec:
                     maxLength: 64
                     nullable: true
                     type: string
+                  interruptJobs:
+                    description: If true, a requested sleep starts even while a Job runs, whose Pods then fail.
+                    type: boolean
                   onVisit:
                     description: If true, an HTTP request to a published host name wakes the cluster and keeps it awake, and most writes do not. The idle time defaults to the Purposes' `sleepAfterIdle`, or else to 30 minutes. It replaces their `wakeOnVisit`.
                     nullable: true
@@ -236,7 +239,7 @@ spec:
                 maxItems: 64
                 type: array
               undelete:
-                description: The deleted ClusterRequest of this namespace whose logical or virtual cluster the request takes over, with its data. If `purposes` is empty, the request gets the Purposes, traits and version of the deleted one.
+                description: The deleted ClusterRequest of this namespace whose logical or virtual cluster the request takes over, with its data. If `purposes` is empty, the request gets the settings and the labels of the deleted one.
                 nullable: true
                 properties:
                   name:

@@ -69,7 +69,8 @@ spec:
                 nullable: true
                 type: integer
               withVolumes:
-                description: If true, the snapshot also holds the content of a virtual cluster's claims. The source's Pods stop meanwhile.
+                description: If true, the snapshot also holds the content of a virtual cluster's claims. The Pods that mount them stop meanwhile. If a claim has a volume, you must set this field, to true or to false.
+                nullable: true
                 type: boolean
             required:
             - clusterRequestRef

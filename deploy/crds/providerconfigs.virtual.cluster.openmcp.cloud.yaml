@@ -42,7 +42,7 @@ spec:
                 description: The annotations of Ingresses and Services that reach the host, in addition to common harmless ones. Each value is a regular expression that must match the whole annotation. An empty one removes a default.
                 type: object
               busyboxImage:
-                description: The image of BusyBox, which checks the host, transfers the content of claims, and writes `/etc/hosts` for Pods with a subdomain. Defaults to `docker.io/library/busybox:1.37.0`.
+                description: The image of BusyBox, which checks the host, and writes `/etc/hosts` for Pods with a subdomain. Defaults to `docker.io/library/busybox:1.37.0`.
                 maxLength: 1024
                 minLength: 1
                 nullable: true
@@ -436,6 +436,12 @@ spec:
                   type: string
                 maxItems: 64
                 type: array
+              transferImage:
+                description: The image that transfers the content of claims. It needs Bash, GNU tar, coreutils, findutils, sed and `setpriv`. Defaults to `docker.io/library/debian:12.12-slim`.
+                maxLength: 1024
+                minLength: 1
+                nullable: true
+                type: string
             required:
             - host
             - providerRef

@@ -92,7 +92,7 @@ spec:
                 nullable: true
                 type: string
               idleGrace:
-                description: How long an idle Cluster is kept, as a Go duration. Defaults to `5m`.
+                description: How long an idle Cluster is kept, as a Go duration. Defaults to `5m`, and to a day for a virtual cluster that has a bound claim and did not expire.
                 maxLength: 64
                 nullable: true
                 type: string

@@ -15,7 +15,6 @@ use allotment_api::requests::{AccessRequest, ClusterSnapshot};
 use allotment_client::access::sharing;
 use allotment_client::calls::scope::Scope;
 use allotment_client::clusters::changes::Change;
-use allotment_client::clusters::deletion;
 use allotment_client::hosts;
 use kube::ResourceExt as _;
 
@@ -48,7 +47,10 @@ async fn dispatch(console: &Console, action: &str, form: &Form) -> Result<Reply,
         "request" => requests::create_cluster(&cx, &scope, form).await,
         "extend" => requests::extend(&scope, &form.object(&cx).await?, form).await,
         "upgrade" => requests::change(&scope, &form.object(&cx).await?, Change::Upgrade(form.get("version"))).await,
-        "sleep" => requests::change(&scope, &form.object(&cx).await?, Change::Sleep).await,
+        "sleep" => {
+            let change = Change::Sleep { interrupts_jobs: form.get("jobs") == "true" };
+            requests::change(&scope, &form.object(&cx).await?, change).await
+        }
         "wake" => requests::change(&scope, &form.object(&cx).await?, Change::Wake).await,
         "move" => requests::move_cluster(&scope, &form.object(&cx).await?, form).await,
         "cancel-move" => requests::cancel_move(&scope, &form.object(&cx).await?).await,
@@ -71,10 +73,8 @@ async fn dispatch(console: &Console, action: &str, form: &Form) -> Result<Reply,
             sharing::revoke(&scope, &access).await?;
             Ok(Reply::message(format!("Revoked access {}.", access.name_any())))
         }
-        "delete" => {
-            let message = deletion::delete(&scope, &form.object(&cx).await?).await?;
-            Ok(Reply::message(message).open(url(&["requests"], &[])))
-        }
+        "delete" => requests::delete(&scope, &form.object(&cx).await?).await,
+        "undelete" => requests::undelete(&scope, form).await,
         "delete-snapshot" => {
             scope.delete(&form.object::<ClusterSnapshot>(&cx).await?).await?;
             Ok(Reply::message(format!("Deleted snapshot {}.", form.name()?)).open(url(&["snapshots"], &[])))

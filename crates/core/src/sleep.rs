@@ -31,6 +31,8 @@ pub const ROUTE_DELAY: Duration = Duration::from_secs(5);
 pub struct Policy {
     pub has_request: bool,
     pub is_requested: bool,
+    /// Whether a requested sleep starts even while a Job runs.
+    pub interrupts_jobs: bool,
     pub idle_time: Option<Duration>,
     /// Whether only a Purpose asks for the sleep. It skips clusters with CronJobs, or with traffic that it cannot see.
     pub is_default: bool,
@@ -137,6 +139,7 @@ impl Policy {
         Policy {
             has_request: true,
             is_requested: own.requested,
+            interrupts_jobs: own.interrupt_jobs,
             idle_time,
             is_default: own.after_idle.is_none() && own.on_visit != Some(true),
             woken_at: own.woken_at.map(|time| time.0),
@@ -153,6 +156,13 @@ impl Policy {
     /// Returns the age at which a recorded activity is replaced. A sleep is late by up to this time, and never early.
     pub fn report_interval(&self) -> Duration {
         self.idle_time.map_or(MAX_REPORT_INTERVAL, |idle| (idle / 10).clamp(MIN_IDLE_TIME, MAX_REPORT_INTERVAL))
+    }
+}
+
+impl Holder {
+    /// Returns whether the hold also stops the Pods that mount no claim.
+    pub fn stops_all_pods(&self) -> bool {
+        *self == Holder::Move
     }
 }
 
@@ -184,7 +194,7 @@ impl Record {
         serde_json::to_string(self).ok()
     }
 
-    /// Returns whether the cluster's Pods must not run.
+    /// Returns whether the cluster's Pods must not run. A snapshot can [spare some](Self::stops_pod).
     pub fn is_asleep(&self) -> bool {
         matches!(self.phase, Phase::Stopping | Phase::Asleep)
     }
@@ -218,11 +228,21 @@ impl Record {
         self.hold.as_ref().is_some_and(|hold| !hold.was_asleep)
     }
 
+    /// Returns whether the Pods without claims keep running, because only a snapshot reads the volumes.
+    pub fn spares_pods_without_claims(&self) -> bool {
+        self.hold.as_ref().is_some_and(|hold| !hold.was_asleep && !hold.holder.stops_all_pods())
+    }
+
+    /// Returns whether a Pod must not run.
+    pub fn stops_pod(&self, mounts_claim: bool) -> bool {
+        self.is_asleep() && (mounts_claim || !self.spares_pods_without_claims())
+    }
+
     /// Returns the record with which a new hold starts.
     pub fn with_hold(&self, holder: Holder, id: String, now: Timestamp) -> Record {
         let was_asleep = self.is_asleep() && !self.resumes_after_hold();
         let hold = Some(Hold { holder, id, since: now, was_asleep });
-        if self.is_asleep() {
+        if self.is_asleep() && !self.spares_pods_without_claims() {
             return Record { hold, ..self.clone() };
         }
         // Visitors who wait for a wake continue to do so, because the routes stay at the listener.
@@ -338,6 +358,19 @@ mod tests {
         assert!(sleeps(&hold(&hold(&asleep)), 1));
         assert!(!sleeps(&hold(&asleep), 2), "activity during the hold wakes it afterwards");
         assert!(!sleeps(&hold(&hold(&Record::default())), 5));
+    }
+
+    #[test]
+    fn only_a_snapshot_of_an_awake_cluster_spares_pods() {
+        let snapshot = Holder::Snapshot { name: "golden".to_owned(), id: "1".to_owned() };
+        let hold = |record: &Record, holder: &Holder| record.with_hold(holder.clone(), "id".to_owned(), at(5).unwrap());
+        let held = Record { phase: Phase::Asleep, ..hold(&Record::default(), &snapshot) };
+        assert!(held.stops_pod(true) && !held.stops_pod(false));
+        assert!(hold(&Record { phase: Phase::Asleep, ..Record::default() }, &snapshot).stops_pod(false));
+
+        let moving = hold(&held, &Holder::Move);
+        assert!(moving.stops_pod(false));
+        assert_eq!(moving.phase, Phase::Stopping, "the other Pods have yet to stop");
     }
 
     #[test]

@@ -127,8 +127,11 @@ impl SharePolicy for Owners {
         parts.filter(|parts| !parts.is_empty()).unwrap_or_else(|| Vec::from_iter(of_project()))
     }
 
-    fn released_remedy(&self) -> String {
-        format!("to delete them, annotate any ClusterRequest of the namespace with {DELETE_RELEASED}=true")
+    fn released_remedy(&self, owner: &str) -> String {
+        let remedy =
+            format!("to delete them, annotate any ClusterRequest of the namespace with {DELETE_RELEASED}=true");
+        let deleted = PlatformScope::namespace_of(owner).and_then(|namespace| self.quotas.describe_deleted(namespace));
+        deleted.map_or(remedy.clone(), |deleted| format!("{remedy}; {deleted}"))
     }
 
     async fn platform_scope(&self, store: &dyn Store, namespace: &str) -> Result<Option<PlatformScope>, StoreError> {

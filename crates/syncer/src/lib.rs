@@ -6,6 +6,7 @@
 
 mod admission;
 mod api;
+mod at_stake;
 mod budget;
 mod cache;
 mod connections;
@@ -35,6 +36,7 @@ mod visits;
 mod volumes;
 
 pub use allotment_volumes::Contents;
+pub use at_stake::{claims_with_data, find_running_work};
 pub use host::PodListeners;
 pub use provider::{ProviderOptions, VirtualProvider};
 pub use replica::{Directory, VirtualClusters, is_virtual};

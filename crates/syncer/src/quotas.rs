@@ -28,11 +28,14 @@ mod unstarted;
 use std::borrow::Cow;
 
 use allotment_api::hosts::Freedom;
+use allotment_api::hosts::HAS_VOLUMES;
 use allotment_api::requests::Cluster;
 use allotment_api::tenancy::Quota;
 use allotment_apiserver::server::{AdmissionGuard, AdmissionRequest};
 use allotment_apiserver::status::{ApiError, ErrorSubject};
 use allotment_controllers::cluster_id;
+use allotment_core::metadata::annotation;
+use allotment_core::requests::DeletedCluster;
 use allotment_core::requests::{RequestIndex, is_provisioned};
 use allotment_framework::ObjectKey;
 use allotment_machinery::json::Value;
@@ -47,9 +50,6 @@ use crate::replica::ledger::{Account, Balance};
 use crate::settings::{Audience, FREE_DNS_PODS, Settings};
 use crate::usage::{Amounts, Usage};
 use crate::views::Metadata;
-
-const RELEASED_HINT: &str = ". The volumes of a cluster that was deleted without --now count until its idle grace ends, \
-     or its Cluster is deleted";
 
 /// The quotas that apply to one cluster.
 struct Limits {
@@ -188,8 +188,8 @@ impl VirtualClusters {
         let advice = format!("see `allot top teams`, and delete some or {}", audience.ask("run `allot quota`"));
         let is_storage = kind == Kind::PersistentVolumeClaim;
         let Some(limits) = limits else { return advice };
-        if is_storage && self.has_released(&limits.namespace) {
-            return format!("{advice}{RELEASED_HINT}");
+        if is_storage && let Some(deleted) = self.describe_deleted(&limits.namespace) {
+            return format!("{advice}; {deleted}");
         }
         if is_storage && limits.all.iter().any(|limit| !limit.snapshots.is_zero()) {
             return format!("{advice}. The data of snapshots counts too; see `allot get snapshots`");
@@ -202,14 +202,10 @@ impl VirtualClusters {
         self.directory.is_synced()
     }
 
-    /// Returns whether a namespace has deleted a cluster that still exists.
-    fn has_released(&self, namespace: &str) -> bool {
-        let is_released = |cluster: &Cluster| cluster.spec.tenants.iter().all(|tenant| tenant.released);
-        let found = self.read(|index| {
-            let mut clusters = index.virtual_clusters();
-            Some(clusters.any(|(_, cluster, owner)| owner == namespace && is_released(cluster)))
-        });
-        found.unwrap_or(false)
+    /// Names the deleted clusters of a namespace that still have volumes.
+    fn describe_deleted(&self, namespace: &str) -> Option<String> {
+        let has_volumes = |cluster: &Cluster| annotation(&cluster.metadata, HAS_VOLUMES) == Some("true");
+        self.read(|index| DeletedCluster::describe_all(&index.deleted_clusters(namespace, has_volumes)))
     }
 
     fn read<T>(&self, read: impl FnOnce(&RequestIndex) -> Option<T>) -> Option<T> {

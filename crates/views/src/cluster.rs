@@ -1,5 +1,6 @@
 //! A cluster as its user sees it: a ClusterRequest with its Cluster and its access.
 
+use allotment_core::requests::DeletedCluster;
 use jiff::Timestamp;
 use serde::Serialize;
 
@@ -112,4 +113,14 @@ pub fn table(rows: &[Row], with_namespace: bool, wide: bool, now: Timestamp) -> 
     };
     let heading: Vec<&str> = columns.iter().map(|column| heading[*column]).collect();
     format::table(&heading, &rows.iter().map(cells).collect::<Vec<_>>())
+}
+
+/// Renders the clusters that can be brought back.
+pub fn deleted_table(deleted: &[DeletedCluster], with_namespace: bool, now: Timestamp) -> String {
+    let first = usize::from(!with_namespace);
+    let cells = |it: &DeletedCluster| {
+        let erased = it.deadline.map_or("never".to_owned(), |time| format!("{}, at {time}", remaining(time, now)));
+        [it.request.namespace.clone(), it.request.name.clone(), age(Some(it.deleted_at), now), erased][first..].to_vec()
+    };
+    format::table(&["NAMESPACE", "NAME", "DELETED", "ERASED"][first..], &deleted.iter().map(cells).collect::<Vec<_>>())
 }

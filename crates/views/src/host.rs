@@ -362,6 +362,11 @@ impl HostUsage {
         pods.and_then(|pods| usize::try_from(pods.nanos() / 1_000_000_000).ok()).unwrap_or(0)
     }
 
+    pub fn has_claims(&self) -> bool {
+        let storage = self.used.get("requests.storage").and_then(|amount| amount.parse::<Quantity>().ok());
+        storage.is_some_and(|storage| storage.nanos() > 0)
+    }
+
     /// Returns the Pods, and what they and the claims request.
     pub fn amounts(&self) -> [Amounts; 4] {
         let entries =

@@ -126,7 +126,7 @@ pub fn deletion_warning(snapshot: &ClusterSnapshot) -> Option<String> {
     if let Some(volumes) = snapshot.usable_content().and_then(|content| content.volumes.as_ref()) {
         return Some(format!("This deletes the volume data of snapshot {name}: {}.", describe_volumes(volumes)));
     }
-    if snapshot.spec.with_volumes && pending_id(snapshot).is_some() {
+    if snapshot.spec.has_volumes() && pending_id(snapshot).is_some() {
         return Some(format!("This cancels snapshot {name}, and deletes the data that it has copied so far."));
     }
     let host = DataIndex::known(snapshot).hosts().next()?.to_owned();

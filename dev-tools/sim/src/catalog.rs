@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 use crate::model::{Change, change};
 use crate::platform::SimulatedPlatform;
 use crate::simulation::{converge, has_violations};
-use crate::workload::{api, create, delete, delete_cluster_scoped, patch, wipe_status};
+use crate::workload::{api, create, delete, delete_cluster_scoped, patch, shoot_metadata, wipe_status};
 
 const NAMESPACES: [&str; 2] = ["team-a", "team-b"];
 const PARENTS: [&str; 2] = ["central", "other"];
@@ -333,7 +333,7 @@ async fn act(platform: &mut SimulatedPlatform, rng: &mut Rng) {
                 "volume": {"type": "disk", "size": "20Gi"}, "zones": ["a"]});
             let spec = json!({"cloudProfile": reference, "region": "r1", "kubernetes": {"version": "1.30.1"},
                 "provider": {"type": "local", "workers": [worker]}});
-            create::<Shoot>(api(&client, &key), json!({"metadata": {"name": key.name}, "spec": spec})).await;
+            create::<Shoot>(api(&client, &key), json!({"metadata": shoot_metadata(&key.name), "spec": spec})).await;
         }
         45..57 => {
             let key = pick_key(platform, rng, |catalog| keys(&catalog.shoots));

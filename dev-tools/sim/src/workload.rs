@@ -346,6 +346,11 @@ where
     }
 }
 
+/// Returns the metadata of a Shoot that can be deleted.
+pub(crate) fn shoot_metadata(name: &str) -> Value {
+    json!({"name": name, "annotations": {allotment_api::catalog::DELETION_CONFIRMATION: "true"}})
+}
+
 /// Deletes a namespaced object.
 pub(crate) async fn delete<K>(client: &Client, key: &ObjectKey)
 where

@@ -227,8 +227,8 @@ Examples:
   allot delete cluster shop web -n team-a
 
 Deletes a dedicated cluster and its data, unless its Purpose retains clusters. Its access and its URLs end at once, \
-and the Pods of a virtual cluster stop. Its data stays for a grace period, by default five minutes, in which `allot \
-undelete cluster` gives it back. An administrator's cluster without volumes has no grace. A shared cluster keeps running. If \
+and the Pods of a virtual cluster stop. Its data stays for a grace period, by default five minutes, or a day with a \
+volume. Until then, `allot undelete cluster` gives a logical or virtual cluster back. A shared cluster keeps running. If \
 the cluster does not exist, the command warns and exits with 0.")]
 pub(crate) struct DeleteCluster {
     /// Names of the clusters
@@ -240,10 +240,10 @@ pub(crate) struct DeleteCluster {
     /// As an administrator, destroy the data of the clusters that run on it, and do not wait for an unavailable host
     #[arg(long)]
     pub(crate) force: bool,
-    /// Delete a dedicated cluster without its idle grace, so that it frees its quota at once
+    /// Delete a dedicated cluster without its grace, or end the grace of a deleted one, to free its quota at once
     #[arg(long)]
     pub(crate) now: bool,
-    /// Do not ask before deleting a cluster that another user has created
+    /// Delete a cluster that another user has created. Without this flag, the command asks, or fails in a script
     #[arg(short, long)]
     pub(crate) yes: bool,
     /// Maximum time to wait

@@ -31,8 +31,7 @@ Examples:
   allot sleep cluster pr-12 --wake-on-visit --after-idle 15m
 
 A sleeping cluster keeps its API, objects, addresses and volumes, but not the data in emptyDir. --after-idle and \
---wake-on-visit only change its settings. Without them, it sleeps until you run `allot wake cluster`, and the Pods of \
-running Jobs fail.")]
+--wake-on-visit only change its settings. Without them, it sleeps until you run `allot wake cluster`.")]
 pub(crate) struct SleepCluster {
     #[command(flatten)]
     pub(crate) cluster: ChangedCluster,
@@ -42,6 +41,9 @@ pub(crate) struct SleepCluster {
     /// Sleep while the cluster's URLs get no request, and wake on the next one. Most writes then wake nothing
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub(crate) wake_on_visit: Option<bool>,
+    /// Stop the Pods even while a Job runs, whose Pods then fail
+    #[arg(long, conflicts_with_all = ["after_idle", "wake_on_visit"])]
+    pub(crate) interrupt_jobs: bool,
 }
 
 /// The flags of `allot create cluster` for the sleep.

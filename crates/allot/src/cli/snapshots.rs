@@ -19,7 +19,8 @@ Examples:
   allot create cluster pr-123 --from golden
 
 The cluster must be a dedicated logical or virtual cluster to which you can get full access. The snapshot includes its \
-Secrets, and with --with-volumes the data in its volumes. It never changes, and outlives the cluster.")]
+Secrets. If a claim has a volume, choose --with-volumes or --without-volumes. A snapshot never changes, \
+and outlives the cluster.")]
 pub(crate) struct CreateSnapshot {
     #[command(flatten)]
     pub(crate) object: ObjectArgs,
@@ -27,7 +28,7 @@ pub(crate) struct CreateSnapshot {
     #[arg(long, value_name = "CLUSTER", value_parser = object_name, required_unless_present = "from_file")]
     pub(crate) cluster: Option<String>,
     /// Take the content from a file that `allot export snapshot` wrote, or with - from standard input
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["cluster", "with_volumes", "interrupt_jobs", "replace"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["cluster", "with_volumes", "without_volumes", "interrupt_jobs", "replace"])]
     pub(crate) from_file: Option<PathBuf>,
     /// Give all claims of the file this StorageClass
     #[arg(long, value_name = "NAME", value_parser = object_name, conflicts_with = "cluster")]
@@ -35,9 +36,12 @@ pub(crate) struct CreateSnapshot {
     /// Leave out the file's objects that are invalid on this platform, instead of failing
     #[arg(long, conflicts_with = "cluster")]
     pub(crate) skip_invalid: bool,
-    /// Also copy the data in the volumes of a virtual cluster. Its Pods stop meanwhile
+    /// Also copy the data in the volumes of a virtual cluster. The Pods that mount them stop meanwhile
     #[arg(long)]
     pub(crate) with_volumes: bool,
+    /// Leave out the data in the volumes, so that the claims of a copy are empty
+    #[arg(long, conflicts_with = "with_volumes")]
+    pub(crate) without_volumes: bool,
     /// Stop the Pods even while a Job runs, whose Pods then fail
     #[arg(long, requires = "with_volumes")]
     pub(crate) interrupt_jobs: bool,

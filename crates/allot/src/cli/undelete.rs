@@ -5,7 +5,7 @@ use std::time::Duration;
 use allotment_system::duration;
 use clap::{Args, Subcommand};
 
-use super::{ObjectArgs, object_name};
+use super::{KubeconfigFlags, ObjectArgs, object_name};
 
 /// `allot undelete`
 #[derive(Debug, Subcommand)]
@@ -22,14 +22,16 @@ Examples:
   allot undelete cluster dev
   allot undelete cluster dev --as dev-old
 
-Works for a logical or virtual cluster until its Purpose's idleGrace ends, by default five minutes. Today's rules and \
-quotas apply. The command writes a new kubeconfig, because all earlier access has ended.")]
+Works for a logical or virtual cluster until the deadline that `allot get clusters` shows. The cluster gets its settings \
+back. Today's rules and quotas apply. The command writes a new kubeconfig, because all earlier access has ended.")]
 pub(crate) struct UndeleteCluster {
     #[command(flatten)]
     pub(crate) object: ObjectArgs,
     /// New name of the cluster, if another one has taken its name
     #[arg(long = "as", value_name = "NAME", value_parser = object_name)]
     pub(crate) new_name: Option<String>,
+    #[command(flatten)]
+    pub(crate) destination: KubeconfigFlags,
     /// Maximum time to wait
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) timeout: Duration,

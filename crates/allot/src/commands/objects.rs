@@ -1,9 +1,8 @@
 //! `allot get`, `explain` and `delete` for the kinds that have no command of their own.
 
-use allotment_api::tenancy::{Project, ProjectGroup};
+use allotment_api::catalog::DELETION_CONFIRMATION;
 use allotment_client::catalog::placement;
 use allotment_client::connection::{self, Target};
-use allotment_client::teams::team_list;
 use allotment_system::exit::Outcome;
 
 use crate::cli::{ByNoun, DeleteObjects, ExplainObject, GetObjects};
@@ -45,10 +44,10 @@ pub(super) async fn delete(target: &Target, command: ByNoun<DeleteObjects>) -> O
     let platform = connection::discover_strictly(target).await?.connect().await?;
     let flag = namespace.as_ref().map(|name| format!(" -n {name}")).unwrap_or_default();
     for name in &arguments.names {
-        match noun.singular {
-            "team" => team_list::check_empty::<Project>(&platform, name).await?,
-            "projectgroup" => team_list::check_empty::<ProjectGroup>(&platform, name).await?,
-            _ => {}
+        // This command names one Shoot, so it is the confirmation that Gardener asks for.
+        if noun.singular == "shoot" {
+            noun.annotate(&platform, namespace.as_ref().unwrap_or(&platform.namespace), name, DELETION_CONFIRMATION)
+                .await?;
         }
         let object = format!("{} {name}", noun.singular);
         if noun.delete(&platform, namespace.as_ref().unwrap_or(&platform.namespace), name).await? {

@@ -24,8 +24,9 @@ pub(super) async fn create(target: &Target, arguments: CreateSnapshot) -> Outcom
         Some(path) => Box::pin(snapshot_files::import(&scope, &arguments, path)).await?,
         None => {
             let cluster = arguments.cluster.as_deref().unwrap_or_default();
-            let source =
-                Source { cluster, with_volumes: arguments.with_volumes, interrupts_jobs: arguments.interrupt_jobs };
+            let has_chosen = arguments.with_volumes || arguments.without_volumes;
+            let with_volumes = has_chosen.then_some(arguments.with_volumes);
+            let source = Source { cluster, with_volumes, interrupts_jobs: arguments.interrupt_jobs };
             take(&scope, name, source, arguments.replace).await?
         }
     };
@@ -50,8 +51,12 @@ async fn take(scope: &Scope, name: &str, source: Source<'_>, replaces: bool) -> 
         } else {
             snapshot_objects::submit(scope, name, source).await?
         };
-        if source.with_volumes {
-            note(&format!("The Pods of cluster {} stop until its volumes are copied.", source.cluster));
+        if source.with_volumes == Some(true) {
+            note(&format!(
+                "The Pods of cluster {} stop until its volumes are copied, if they mount a claim. They lose the data in \
+                 emptyDir.",
+                source.cluster
+            ));
             continuation = Some(snapshot_objects::describe_continuation(scope, &submitted));
         }
         snapshot_objects::wait_for_outcome(scope, &submitted).await

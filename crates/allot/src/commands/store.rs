@@ -5,6 +5,7 @@ pub(super) mod backup;
 mod deadlines;
 mod directories;
 pub(super) mod migrate;
+mod missing_volumes;
 pub(super) mod new_key;
 pub(super) mod restore;
 pub(super) mod take_over;

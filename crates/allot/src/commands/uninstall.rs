@@ -97,7 +97,7 @@ fn find_running_program(dir: &Path) -> Option<PathBuf> {
 /// Returns `NAMESPACE/NAME` of each cluster, if the platform is running.
 async fn cluster_names(daemon: &Daemon) -> Vec<String> {
     let Ok(platform) = Discovered::Local(daemon.clone()).connect().await else { return Vec::new() };
-    let rows = summaries::list(&platform, None, None).await.unwrap_or_default();
+    let rows = summaries::list(&platform, None, None).await.map(|listed| listed.rows).unwrap_or_default();
     rows.iter().map(|row| format!("{}/{}", row.namespace, row.name)).collect()
 }
 

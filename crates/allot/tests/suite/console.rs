@@ -1,5 +1,6 @@
 //! `allot console` over plain HTTP: its guards, its permissions and its actions. `tests/console` drives a browser.
 
+mod deletions;
 mod members;
 mod views;
 

@@ -177,10 +177,13 @@ pub(crate) fn binding(key: &str, taint_seed: bool, labels: Value) -> Value {
         "seedSelector": {"matchLabels": labels}})
 }
 
+/// Returns a Shoot whose deletion is confirmed.
 pub(crate) fn shoot(key: &str, region: &str) -> Value {
     let spec = json!({"cloudProfile": {"name": "central"}, "region": region, "provider": {"type": "example"},
         "kubernetes": {"version": "1.36.2"}});
-    manifest("Shoot", key, spec)
+    let mut shoot = manifest("Shoot", key, spec);
+    shoot["metadata"]["annotations"] = json!({allotment_api::catalog::DELETION_CONFIRMATION: "true"});
+    shoot
 }
 
 fn metadata(key: &str) -> Value {

@@ -57,6 +57,8 @@ pub use tolerant::Tolerant;
 
 /// API group of the catalog kinds.
 pub const GROUP: &str = "core.gardener.cloud";
+/// The annotation that a Shoot needs, with the value `true`, before it can be deleted.
+pub const DELETION_CONFIRMATION: &str = "confirmation.gardener.cloud/deletion";
 /// `apiVersion` of the catalog kinds.
 pub const API_VERSION: &str = "core.gardener.cloud/v1beta1";
 

@@ -91,7 +91,7 @@ pub struct ClusterRequestSpec {
     #[schemars(length(max = 8))]
     pub api_groups: Vec<String>,
     /// The deleted ClusterRequest of this namespace whose logical or virtual cluster the request takes over, with its
-    /// data. If `purposes` is empty, the request gets the Purposes, traits and version of the deleted one.
+    /// data. If `purposes` is empty, the request gets the settings and the labels of the deleted one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undelete: Option<NameRef>,
     /// Moves a virtual cluster and its volumes to another host, once for each value. Removing it cancels a move whose
@@ -148,6 +148,9 @@ pub struct SleepSettings {
     /// If true, the cluster sleeps until this field is unset.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub requested: bool,
+    /// If true, a requested sleep starts even while a Job runs, whose Pods then fail.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub interrupt_jobs: bool,
     /// Time without activity after which the cluster sleeps, as a Go duration such as `30m`, or `never`. It replaces
     /// the Purposes' `sleepAfterIdle`, and also applies to a cluster with published routes or CronJobs.
     #[serde(default, skip_serializing_if = "Option::is_none")]

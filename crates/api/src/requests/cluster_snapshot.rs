@@ -44,15 +44,23 @@ pub struct ClusterSnapshotSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub serial: Option<i64>,
-    /// If true, the snapshot also holds the content of a virtual cluster's claims. The source's Pods stop meanwhile.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub with_volumes: bool,
+    /// If true, the snapshot also holds the content of a virtual cluster's claims. The Pods that mount them stop
+    /// meanwhile. If a claim has a volume, you must set this field, to true or to false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub with_volumes: Option<bool>,
     /// If true, the source's Pods stop for `withVolumes` even while a Job runs, whose Pods then fail.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub interrupt_jobs: bool,
     /// If true, the content comes from a snapshot file, which `allot create snapshot --from-file` uploads.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub from_file: bool,
+}
+
+impl ClusterSnapshotSpec {
+    /// Returns whether the snapshot holds the content of claims.
+    pub fn has_volumes(&self) -> bool {
+        self.with_volumes == Some(true)
+    }
 }
 
 /// Observed state of the ClusterSnapshot.

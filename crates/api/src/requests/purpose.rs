@@ -74,7 +74,8 @@ pub struct PurposeSpec {
     /// Whether idle Clusters are deleted. Defaults to `WhenIdle`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deletion_policy: Option<DeletionPolicy>,
-    /// How long an idle Cluster is kept, as a Go duration. Defaults to `5m`.
+    /// How long an idle Cluster is kept, as a Go duration. Defaults to `5m`, and to a day for a virtual cluster
+    /// that has a bound claim and did not expire.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub idle_grace: Option<String>,

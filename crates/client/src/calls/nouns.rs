@@ -161,6 +161,21 @@ impl Noun {
         Ok(response["metadata"]["finalizers"].as_array().is_none_or(Vec::is_empty))
     }
 
+    /// Sets an annotation to `true`.
+    pub async fn annotate(
+        &self,
+        platform: &PlatformClient,
+        namespace: &str,
+        name: &str,
+        key: &str,
+    ) -> anyhow::Result<()> {
+        let patch = serde_json::json!({"metadata": {"annotations": {key: "true"}}});
+        let request = http::Request::patch(format!("{}/{name}", self.path(Some(namespace))));
+        let request = request.header(http::header::CONTENT_TYPE, "application/merge-patch+json");
+        let patched = platform.client.request::<Value>(request.body(patch.to_string().into_bytes())?).await;
+        patched.map(drop).map_err(|error| self.error(namespace, name, &error))
+    }
+
     fn path(&self, namespace: Option<&str>) -> String {
         (self.url_path)(&(), namespace.filter(|_| self.is_namespaced))
     }

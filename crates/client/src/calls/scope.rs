@@ -120,8 +120,8 @@ impl Scope {
         if self.can_undelete(name).await {
             let arguments = self.arguments(name);
             return format!(
-                "{missing}; its data remains for now, so `allot undelete cluster {arguments}` gives it back, after \
-                 which `--now` can delete it at once"
+                "{missing}; its data remains for now, so `allot undelete cluster {arguments}` gives it back, and \
+                 `allot delete cluster {arguments} --now` erases it"
             );
         }
         let Ok(all) = Noun::CLUSTER.names(&self.platform, None).await else {

@@ -18,7 +18,9 @@ use crate::calls::wait::{self, WaitStatus};
 #[derive(Clone, Copy, Debug)]
 pub enum Change<'a> {
     Upgrade(&'a str),
-    Sleep,
+    Sleep {
+        interrupts_jobs: bool,
+    },
     /// Changes the given settings of the idle sleep, and keeps the others.
     IdleSleep {
         /// A duration, or `never`.
@@ -77,7 +79,9 @@ impl Change<'_> {
             Change::Upgrade(version) => {
                 return json!({"metadata": {"annotations": {UPGRADE_TO: version}}, "spec": {"kubernetes": {"version": version}}});
             }
-            Change::Sleep => json!({"requested": true}),
+            Change::Sleep { interrupts_jobs } => {
+                json!({"requested": true, "interruptJobs": interrupts_jobs.then_some(true)})
+            }
             Change::IdleSleep { after_idle, on_visit } => {
                 // Unset fields are not serialized, so the patch leaves them alone.
                 let settings =
@@ -95,7 +99,7 @@ impl Change<'_> {
                 let last = request.spec.sleep.as_ref().and_then(|it| Some(it.woken_at.as_ref()?.0.as_second()));
                 let now = Timestamp::now().as_second();
                 let time = Timestamp::from_second(now + i64::from(last == Some(now))).unwrap_or_default();
-                json!({"requested": null, "wokenAt": time.to_string()})
+                json!({"requested": null, "interruptJobs": null, "wokenAt": time.to_string()})
             }
         };
         json!({"spec": {"sleep": sleep}})
@@ -135,7 +139,7 @@ impl Change<'_> {
                 Some(LifecycleReason::SleepNotSupported | LifecycleReason::KeptAwake | LifecycleReason::AwaitingVisit)
                 | None,
             )
-            | (Change::Sleep, Some(LifecycleReason::SleepRequested)) => WaitStatus::Done,
+            | (Change::Sleep { .. }, Some(LifecycleReason::SleepRequested)) => WaitStatus::Done,
             (
                 _,
                 Some(
@@ -165,7 +169,7 @@ impl Change<'_> {
             Change::Upgrade(_) => {
                 format!("Cluster {name} runs Kubernetes {}.", granted(request).map_or("", |granted| &granted.version))
             }
-            Change::Sleep => {
+            Change::Sleep { .. } => {
                 format!("Cluster {name} sleeps. It keeps its API and its volumes, but not the data in emptyDir.")
             }
             Change::IdleSleep { .. } => {
@@ -239,7 +243,7 @@ mod tests {
         let request = request_with_reason(LifecycleReason::AwaitingVisit);
         assert_eq!(allotment_views::request::lifecycle_state(&request), None);
         assert!(matches!(Change::Wake.progress(&request), Ok(WaitStatus::Done)));
-        assert!(matches!(Change::Sleep.progress(&request), Ok(WaitStatus::Pending(_))));
+        assert!(matches!(Change::Sleep { interrupts_jobs: false }.progress(&request), Ok(WaitStatus::Pending(_))));
         for reason in [LifecycleReason::Idle, LifecycleReason::Waking] {
             assert!(matches!(Change::Wake.progress(&request_with_reason(reason)), Ok(WaitStatus::Pending(_))));
         }

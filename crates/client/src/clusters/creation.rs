@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use allotment_api::names::UPGRADE_TO;
 use allotment_api::reasons::{ConditionType, LifecycleCondition, LifecycleReason, RequestReadyReason};
-use allotment_api::requests::{AccessRequest, ClusterRequest, ClusterRequestSpec, NameRef};
+use allotment_api::requests::{AccessRequest, ClusterRequest, ClusterRequestSpec, NameRef, SleepSettings};
 use allotment_api::traits::{COMPUTE, TraitEntry, VIRTUAL};
-use allotment_core::requests::{is_well_formed, nearest_prefix};
+use allotment_core::requests::{SKIP_IDLE_GRACE, is_well_formed, nearest_prefix};
 use allotment_core::{conditions, lifetimes};
 use allotment_system::exit::{Code, Failure};
 use allotment_system::terminal::note;
@@ -167,11 +167,24 @@ pub async fn undelete(scope: &Scope, name: &str, deleted: &str) -> Result<Cluste
         }
         None => {}
     }
-    let mut desired = ClusterRequest::new(name, ClusterRequestSpec::default());
-    desired.spec.undelete = wanted;
-    desired.labels_mut().insert(MANAGED_BY.0.to_owned(), MANAGED_BY.1.to_owned());
+    requests::create(scope, undelete_request(name, deleted)).await?;
+    wait_for_undelete(scope, name).await
+}
+
+/// Takes a deleted cluster back with a request that starts no Pod, and whose deletion skips the grace.
+pub(crate) async fn undelete_to_delete(scope: &Scope, name: &str) -> Result<ClusterRequest, Failure> {
+    let mut desired = undelete_request(name, name);
+    desired.annotations_mut().insert(SKIP_IDLE_GRACE.to_owned(), "true".to_owned());
+    desired.spec.sleep = Some(SleepSettings { requested: true, interrupt_jobs: true, ..SleepSettings::default() });
     requests::create(scope, desired).await?;
     wait_for_undelete(scope, name).await
+}
+
+fn undelete_request(name: &str, deleted: &str) -> ClusterRequest {
+    let undelete = Some(NameRef { name: deleted.to_owned() });
+    let mut request = ClusterRequest::new(name, ClusterRequestSpec { undelete, ..ClusterRequestSpec::default() });
+    request.labels_mut().insert(MANAGED_BY.0.to_owned(), MANAGED_BY.1.to_owned());
+    request
 }
 
 /// Withdraws a denied request, which would otherwise take the next cluster that is deleted under its name.
@@ -191,7 +204,7 @@ async fn wait_for_undelete(scope: &Scope, name: &str) -> Result<ClusterRequest, 
 }
 
 /// Returns whether a request has neither been deleted nor expired.
-fn is_current(request: &ClusterRequest) -> bool {
+pub fn is_current(request: &ClusterRequest) -> bool {
     request.metadata.deletion_timestamp.is_none() && !lifetimes::has_expired(&request.metadata)
 }
 

@@ -1,44 +1,104 @@
 //! Deletes a ClusterRequest with its access and its dedicated Cluster.
 
+use std::fmt;
 use std::time::Duration;
 
-use allotment_api::hosts::HAS_VOLUMES;
 use allotment_api::names::GROUP;
 use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, ClusterRequestGrant, DeletionPolicy, Tenant};
 use allotment_api::tenancy::names::MANAGE_OWN;
 use allotment_core::metadata::is_forced;
-use allotment_core::requests::{SKIP_IDLE_GRACE, waives_idle_grace};
+use allotment_core::requests::{DeletedCluster, SKIP_IDLE_GRACE, awaits_volume_report, waives_idle_grace};
+use allotment_system::exit::Failure;
+use allotment_views::lifetimes::remaining;
 use allotment_views::request::has_virtual_cluster;
 use allotment_views::tree::is_lost;
 use anyhow::Context as _;
 use futures::future::LocalBoxFuture;
+use jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::{Patch, PatchParams};
 use tokio::time::Instant;
 
+use crate::access::own_access;
 use crate::access::role_access::is_owned_by;
 use crate::calls::listing::{self, ListError};
 use crate::calls::rules;
 use crate::calls::scope::{Object, Scope};
-use crate::clusters::request_status;
+use crate::clusters::{creation, request_status};
 use crate::hosts::force_patch;
 
 /// The time in which the platform reports whether a released cluster has volumes.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 const REPORT_POLL_INTERVAL: Duration = Duration::from_millis(25);
-const ACCESS_WARNING: &str = "warning: you cannot list or delete all of its AccessRequests; the garbage collector \
+const ACCOUNTS_WARNING: &str = "ServiceAccounts that you created in it keep working while it exists";
+const ACCESS_WARNING: &str = "you cannot list or delete all of its AccessRequests; the garbage collector \
     deletes those that it owns, so wait for that before you reuse the name";
 
-/// Deletes one cluster, and describes the result.
-pub fn delete<'a>(scope: &'a Scope, request: &'a ClusterRequest) -> LocalBoxFuture<'a, anyhow::Result<String>> {
+/// The result of a deletion.
+#[derive(Clone, Debug, Default)]
+pub struct Deletion {
+    /// What has happened to the cluster.
+    pub summary: String,
+    /// The sentence that names the command which brings it back.
+    pub undo: Option<String>,
+    pub warnings: Vec<&'static str>,
+}
+
+impl Deletion {
+    fn of(summary: String) -> Self {
+        Deletion { summary, ..Deletion::default() }
+    }
+}
+
+impl fmt::Display for Deletion {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.summary)?;
+        self.undo.iter().try_for_each(|undo| write!(formatter, " {undo}"))?;
+        self.warnings.iter().try_for_each(|warning| write!(formatter, "\nwarning: {warning}"))
+    }
+}
+
+/// Deletes one cluster.
+pub fn delete<'a>(scope: &'a Scope, request: &'a ClusterRequest) -> LocalBoxFuture<'a, anyhow::Result<Deletion>> {
     Box::pin(async move {
         let grant = scope.grant(request).await.ok();
         let cluster = request_status::cluster(&scope.platform, request).await;
         scope.delete(request).await?;
         let has_revoked_all = delete_access(scope, request).await?;
-        let result = release(scope, request, grant, cluster).await?;
-        Ok(if has_revoked_all { result } else { format!("{result}\n{ACCESS_WARNING}") })
+        let mut deletion = release(scope, request, grant, cluster).await?;
+        if !has_revoked_all {
+            deletion.warnings.push(ACCESS_WARNING);
+        }
+        Ok(deletion)
     })
+}
+
+/// Lists the deleted clusters of the namespace that can be brought back, as far as the user may read them.
+pub async fn list_deleted(scope: &Scope) -> Vec<DeletedCluster> {
+    // A Purpose can keep its Clusters in another namespace, which few users can read.
+    let listed = match listing::all::<Cluster>(&scope.platform, None).await {
+        Err(ListError::Forbidden(_)) => listing::all(&scope.platform, Some(&scope.namespace)).await,
+        listed => listed,
+    };
+    let deleted = listed.iter().flatten().filter_map(DeletedCluster::of);
+    deleted.filter(|it| it.request.namespace == scope.namespace).collect()
+}
+
+/// Deletes the data of a deleted cluster before its grace ends.
+pub async fn end_grace(scope: &Scope, deleted: &DeletedCluster) -> Result<Deletion, Failure> {
+    let name = &deleted.request.name;
+    let home = scope.with_namespace(&deleted.cluster.namespace);
+    let stored = home.get::<Cluster>(&deleted.cluster.name).await?;
+    let Some(cluster) = stored.filter(|cluster| DeletedCluster::of(cluster).is_some()) else {
+        return Ok(Deletion::of(format!("Cluster {name} is no longer in its grace.")));
+    };
+    if delete_if_allowed(&home, &cluster).await? {
+        return Ok(Deletion::of(format!("Deleted the data of cluster {name}.")));
+    }
+
+    // A member can write only requests, so one takes the cluster back and waives its grace.
+    let request = creation::undelete_to_delete(scope, name).await?;
+    Ok(delete(scope, &request).await?)
 }
 
 /// Lets [`delete`] ignore the cluster's dependents, and an unavailable host or provider.
@@ -96,12 +156,12 @@ async fn release(
     request: &ClusterRequest,
     grant: Option<ClusterRequestGrant>,
     cluster: Option<Cluster>,
-) -> anyhow::Result<String> {
+) -> anyhow::Result<Deletion> {
     let name = request.name_any();
     if is_lost(request) {
-        return Ok(format!("Deleted the request for cluster {name}. Its Cluster was already lost."));
+        return Ok(Deletion::of(format!("Deleted the request for cluster {name}. Its Cluster was already lost.")));
     }
-    let Some(grant) = grant else { return Ok(format!("Deleted the request for cluster {name}.")) };
+    let Some(grant) = grant else { return Ok(Deletion::of(format!("Deleted the request for cluster {name}."))) };
     let resolved = &grant.spec.resolved;
     let policy = cluster.as_ref().map_or(Some(resolved.deletion_policy), |cluster| cluster.spec.deletion_policy);
     // A Cluster follows later changes of its Purposes.
@@ -109,37 +169,52 @@ async fn release(
     if !resolved.dedicated {
         let is_own = |tenant: &Tenant| tenant.released || Some(&tenant.request_uid) == request.metadata.uid.as_ref();
         let is_last = cluster.as_ref().is_some_and(|cluster| cluster.spec.tenants.iter().all(is_own));
-        return Ok(format!("Released cluster {name}. {}", describe_shared(policy, grace, is_last)));
+        return Ok(Deletion::of(format!("Released cluster {name}. {}", describe_shared(policy, grace, is_last))));
     }
-    let caveat = "\nwarning: ServiceAccounts that you created in it keep working while it exists";
-    let actor = if is_creator(scope).await { "an admin's " } else { "" };
-    let undelete = format!("{actor}`allot undelete cluster {}`", scope.arguments(&name));
+
+    let is_logical = cluster.as_ref().map_or(own_access::is_logical(request), request_status::is_logical);
+    let warnings =
+        if is_logical && policy == Some(DeletionPolicy::WhenIdle) { Vec::new() } else { vec![ACCOUNTS_WARNING] };
     if policy != Some(DeletionPolicy::WhenIdle) {
-        let hint = format!("Its Pods keep running. If it is logical or virtual, {undelete} gives it back.");
-        return Ok(format!("Released cluster {name}. Its deletion policy retains it and its data. {hint}{caveat}"));
+        let summary =
+            format!("Released cluster {name}. Its deletion policy retains it and its data. Its Pods keep running.");
+        let undo = if is_logical { Some(describe_undo(scope, &name, "At any time").await) } else { None };
+        return Ok(Deletion { summary, undo, warnings });
     }
-    let caveat = if cluster.as_ref().is_none_or(request_status::is_logical) { "" } else { caveat };
+
+    // The grace of any other cluster would only cost money, because nothing can bring that back.
     let is_waived = waives_idle_grace(request);
     if let Some(cluster) = &cluster
-        && (is_waived || !needs_grace(scope, cluster).await)
+        && (is_waived || !is_logical || is_forced(&cluster.metadata))
         && delete_now(scope, cluster, request).await?
     {
-        return Ok(format!("Deleted cluster {name}."));
+        return Ok(Deletion::of(format!("Deleted cluster {name}.")));
     }
-    if is_waived {
-        return Ok(format!("Released cluster {name}. The platform deletes it as soon as it is idle.{caveat}"));
+    if is_waived || !is_logical {
+        let when =
+            if is_waived { "as soon as it is idle".to_owned() } else { format!("after it has been idle for {grace}") };
+        let summary = format!("Released cluster {name}. The platform deletes it {when}.");
+        return Ok(Deletion { summary, undo: None, warnings });
     }
-    let released = format!("Released cluster {name}. The platform deletes it after it has been idle for {grace}.");
-    if has_virtual_cluster(request) {
-        return Ok(format!("{released} Its Pods stop now. Until then, {undelete} gives it back with its volumes."));
-    }
-    if cluster.as_ref().is_some_and(request_status::is_logical) {
-        return Ok(format!("{released} Until then, it remains, and {undelete} gives it back."));
-    }
-    if cluster.is_none() {
-        return Ok(format!("{released} Until then, it remains. If it is a logical cluster, {undelete} gives it back."));
-    }
-    Ok(format!("{released} Until then, it remains, and so do its Pods if it runs any.{caveat}"))
+
+    let deadline = match &cluster {
+        Some(cluster) => read_deadline(scope, cluster).await,
+        None => None,
+    };
+    let kept = match deadline {
+        Some(deadline) => {
+            format!("The platform erases its data {}, at {deadline}.", remaining(deadline, Timestamp::now()))
+        }
+        None => format!("The platform keeps its data for at least {grace}."),
+    };
+    let pods = if has_virtual_cluster(request) { " Its Pods stop now." } else { "" };
+    let undo = Some(describe_undo(scope, &name, "Until then").await);
+    Ok(Deletion { summary: format!("Deleted cluster {name}.{pods} {kept}"), undo, warnings })
+}
+
+async fn describe_undo(scope: &Scope, name: &str, when: &str) -> String {
+    let actor = if is_creator(scope).await { "an admin's " } else { "" };
+    format!("{when}, {actor}`allot undelete cluster {}` gives it back.", scope.arguments(name))
 }
 
 /// Returns whether the user manages only their own clusters, and so cannot undelete one.
@@ -149,28 +224,18 @@ async fn is_creator(scope: &Scope) -> bool {
     may(MANAGE_OWN) && !may("deletecollection")
 }
 
-/// Returns whether a released Cluster may have volumes, which get the idle grace whoever deletes the cluster.
-async fn needs_grace(scope: &Scope, released: &Cluster) -> bool {
-    if !request_status::is_virtual(released) || is_forced(&released.metadata) {
-        return false;
-    }
+/// Returns the end of a released Cluster's grace, once the platform has reported whether it has volumes.
+async fn read_deadline(scope: &Scope, released: &Cluster) -> Option<Timestamp> {
     let clusters = scope.with_namespace(&released.namespace().unwrap_or_default()).api::<Cluster>();
     let deadline = Instant::now() + REPORT_TIMEOUT;
     while Instant::now() < deadline {
-        let Ok(current) = clusters.get_opt(&released.name_any()).await else { break };
-        // A short grace can end before the report.
-        let Some(current) = current.filter(|it| it.metadata.deletion_timestamp.is_none()) else { return false };
-        if let Some(has_volumes) = reported_volumes(&current) {
-            return has_volumes;
+        let current = clusters.get(&released.name_any()).await.ok()?;
+        if !awaits_volume_report(&current) {
+            return DeletedCluster::of(&current)?.deadline;
         }
         tokio::time::sleep(REPORT_POLL_INTERVAL).await;
     }
-    true
-}
-
-/// Returns whether a released Cluster has volumes, once the platform has reported that.
-pub(crate) fn reported_volumes(cluster: &Cluster) -> Option<bool> {
-    cluster.annotations().get(HAS_VOLUMES)?.parse().ok()
+    None
 }
 
 /// Says what happens to a former tenant's data. `is_last` is false if the user cannot read the Cluster.

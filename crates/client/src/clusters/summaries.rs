@@ -9,6 +9,7 @@ use allotment_api::tenancy::Project;
 use allotment_api::tenancy::login::PersonalAccess;
 use allotment_core::nodes::mounts;
 use allotment_core::providers::node_pool::{NodesSummary, node_problem};
+use allotment_core::requests::DeletedCluster;
 use allotment_system::terminal::note;
 use allotment_views::cluster::Row;
 use allotment_views::host::HostUsage;
@@ -42,8 +43,15 @@ struct Related {
     purposes: Vec<Purpose>,
 }
 
+/// The clusters of one namespace or all.
+pub struct Summaries {
+    pub rows: Vec<Row>,
+    /// Those that can be brought back.
+    pub deleted: Vec<DeletedCluster>,
+}
+
 /// Lists the clusters of one namespace or all, and warns about nodes that are not ready. Fails if none has `name`.
-pub async fn list(platform: &PlatformClient, namespace: Option<&str>, name: Option<&str>) -> anyhow::Result<Vec<Row>> {
+pub async fn list(platform: &PlatformClient, namespace: Option<&str>, name: Option<&str>) -> anyhow::Result<Summaries> {
     let mut login = Login::of(platform);
     let mut personal = match &mut login {
         Some(login) => own_access::personal(login).await?,
@@ -115,7 +123,11 @@ pub async fn list(platform: &PlatformClient, namespace: Option<&str>, name: Opti
             host.degraded.iter().for_each(|check| note(&format!("warning: host {}: {}", host.name, check.message)));
         }
     }
-    Ok(rows)
+
+    let mut deleted: Vec<DeletedCluster> = related.clusters.values().filter_map(DeletedCluster::of).collect();
+    deleted.retain(|it| name.is_none() && namespace.is_none_or(|namespace| namespace == it.request.namespace));
+    deleted.sort();
+    Ok(Summaries { rows, deleted })
 }
 
 async fn requests_of_teams(platform: &PlatformClient) -> anyhow::Result<Vec<ClusterRequest>> {
@@ -149,7 +161,8 @@ impl Related {
         let grants: Index<ClusterRequestGrant> = index(platform, namespace).await?;
         let mut namespaces: Vec<Option<&str>> =
             grants.values().map(|grant| namespace.and(Some(grant.spec.cluster_ref.namespace.as_str()))).collect();
-        namespaces.extend(namespace.is_none().then_some(None));
+        // A deleted cluster has no Grant.
+        namespaces.push(namespace);
         namespaces.sort_unstable();
         namespaces.dedup();
         let mut clusters = Index::new();

@@ -20,8 +20,6 @@ use crate::calls::reader::Reader;
 use crate::calls::scope::{Scope, post_params};
 use crate::calls::wait::{self, WaitStatus};
 
-const NO_VOLUMES: &str = "this platform cannot copy volumes; upgrade it, or omit --with-volumes";
-
 /// Lists the snapshots in one namespace or all.
 pub async fn list(reader: &impl Reader, namespace: Option<&str>) -> Result<Vec<SnapshotSummary>, ListError> {
     Ok(reader.list::<ClusterSnapshot>(namespace, PAGE_SIZE).await?.iter().map(SnapshotSummary::of).collect())
@@ -60,7 +58,8 @@ pub fn parse_reference(text: &str) -> Result<ObjectRef, String> {
 pub struct Source<'a> {
     /// The name of the ClusterRequest.
     pub cluster: &'a str,
-    pub with_volumes: bool,
+    /// Unset if the user has not chosen, which the platform refuses if a claim has data.
+    pub with_volumes: Option<bool>,
     pub interrupts_jobs: bool,
 }
 
@@ -84,10 +83,6 @@ pub async fn submit(scope: &Scope, name: &str, source: Source<'_>) -> Result<Clu
             scope.error::<ClusterSnapshot>(name, &error)
         }
     })?;
-    if created.spec.with_volumes != source.with_volumes {
-        scope.delete(&created).await?;
-        return Err(anyhow!(NO_VOLUMES).into());
-    }
     Ok(created)
 }
 
@@ -97,11 +92,10 @@ pub async fn submit_replacement(scope: &Scope, name: &str, source: Source<'_>) -
     let Some(existing) = existing.filter(|it| !it.annotations().contains_key(ClusterSnapshot::FAILURE)) else {
         return submit(scope, name, source).await;
     };
-    if has_data(&existing) && !source.with_volumes {
+    if has_data(&existing) && source.with_volumes.is_none() {
         return Err(anyhow!(
             "snapshot {name} holds the data of volumes, which this replacement would delete; pass --with-volumes, or \
-             first run {}",
-            delete_command(scope, name)
+             --without-volumes to accept that"
         )
         .into());
     }
@@ -109,21 +103,12 @@ pub async fn submit_replacement(scope: &Scope, name: &str, source: Source<'_>) -
     let patch = serde_json::json!({"metadata": {"uid": existing.uid()}, "spec": {
         "serial": serial,
         "clusterRequestRef": {"name": source.cluster},
-        "withVolumes": source.with_volumes.then_some(true),
+        "withVolumes": source.with_volumes,
         "interruptJobs": source.interrupts_jobs.then_some(true),
         "fromFile": null,
     }});
     let patched = scope.api::<ClusterSnapshot>().patch(name, &PatchParams::default(), &Patch::Merge(patch)).await;
-    let patched = patched.map_err(|error| scope.error::<ClusterSnapshot>(name, &error))?;
-    if patched.spec.serial != serial {
-        return Err(
-            anyhow!("this platform cannot replace snapshots; upgrade it, or delete snapshot {name} first").into()
-        );
-    }
-    if patched.spec.with_volumes != source.with_volumes {
-        return Err(anyhow!(NO_VOLUMES).into());
-    }
-    Ok(patched)
+    Ok(patched.map_err(|error| scope.error::<ClusterSnapshot>(name, &error))?)
 }
 
 /// Returns whether a submitted snapshot keeps an earlier version until its new one is complete.

@@ -3,28 +3,20 @@
 //! RBAC cannot filter a list. A member's roles name its teams, so the user's own rules say which objects to read.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use allotment_api::catalog::GROUP;
-use allotment_api::names::IDLE_SINCE;
-use allotment_api::requests::{Cluster, DeletionPolicy};
 use allotment_api::tenancy::Project;
 use allotment_api::tenancy::names::PROJECT_NAMESPACE_PREFIX;
-use allotment_core::requests::is_retained;
 use allotment_machinery::names::dns1123_subdomain;
 use allotment_machinery::text::join_truncated;
-use allotment_system::terminal::note;
 use allotment_views::team::TeamSummary;
-use anyhow::{anyhow, ensure};
+use anyhow::anyhow;
 use futures::{StreamExt as _, stream};
-use kube::ResourceExt as _;
-use tokio::time::Instant;
 
-use crate::calls::listing::{ListError, NotServed, PAGE_SIZE};
+use crate::calls::listing::{ListError, PAGE_SIZE};
 use crate::calls::nouns::Noun;
 use crate::calls::reader::{Object, Reader};
 use crate::calls::{errors, rules};
-use crate::clusters::deletion::reported_volumes;
 use crate::clusters::request_spec::DEFAULT_PURPOSE;
 use crate::connection::PlatformClient;
 
@@ -32,9 +24,6 @@ use crate::connection::PlatformClient;
 const MAX_CONCURRENCY: usize = 16;
 /// Maximum number of namespaces in a hint.
 const MAX_NAMES: usize = 5;
-/// The time in which the platform marks a released Cluster as idle.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(3);
-const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Lists all objects if the user may, and otherwise those of which the user is a member.
 pub async fn list<K: Object + Into<TeamSummary>>(platform: &PlatformClient) -> anyhow::Result<Vec<TeamSummary>> {
@@ -122,99 +111,6 @@ pub(crate) async fn suggest_namespaces(
         errors::describe(&error),
         join_truncated(&flags, MAX_NAMES)
     )
-}
-
-/// Fails if the deletion of a Project or ProjectGroup would take clusters or snapshots with it.
-pub async fn check_empty<K: Object + Into<TeamSummary>>(platform: &PlatformClient, name: &str) -> anyhow::Result<()> {
-    let kind = K::kind(&());
-    let mut commands = String::new();
-    let TeamSummary { namespace, .. } = match platform.get::<K>(None, name).await {
-        Ok(team) => team.into(),
-        // The deletion reports these.
-        Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => return Ok(()),
-        Err(error) => return Err(errors::about(&format!("{kind} {name}"), &error)),
-    };
-    for noun in [Noun::CLUSTER, Noun::SNAPSHOT] {
-        match noun.names(platform, Some(&namespace)).await {
-            Ok(found) if found.is_empty() => {}
-            Ok(found) => {
-                let names: Vec<String> = found.into_iter().map(|(_, name)| name).collect();
-                commands += &format!("\n  allot delete {} {} -n {namespace}", noun.singular, names.join(" "));
-            }
-            Err(ListError::Failed(error)) if !error.is::<NotServed>() => return Err(error),
-            // The members of a group cannot request clusters, and so cannot list them.
-            Err(_) => {}
-        }
-    }
-    ensure!(commands.is_empty(), "{kind} {name} still has clusters or snapshots; delete them first:{commands}");
-    check_released(platform, &format!("{kind} {name}"), &namespace).await
-}
-
-/// Fails if a namespace has Clusters that outlive their requests, and names those whose idle grace would end with it.
-async fn check_released(platform: &PlatformClient, team: &str, namespace: &str) -> anyhow::Result<()> {
-    let deadline = Instant::now() + IDLE_TIMEOUT;
-    // A Cluster counts as used for a moment after its request is gone.
-    while list_clusters(platform, Some(namespace)).await?.is_some_and(|own| own.iter().any(is_in_use))
-        && Instant::now() < deadline
-    {
-        tokio::time::sleep(IDLE_POLL_INTERVAL).await;
-    }
-    let clusters = list_team_clusters(platform, namespace).await?;
-    let is_kept =
-        |cluster: &&Cluster| is_retained(cluster) || cluster.spec.deletion_policy.is_none() || is_in_use(cluster);
-    let kept: Vec<String> = clusters.iter().filter(is_kept).map(describe_cluster).collect();
-    ensure!(
-        kept.is_empty(),
-        "{team} still has clusters that are retained or in use: {}\nhint: `allot undelete cluster NAME -n {namespace}` \
-         gives a deleted one back. To delete its data, an administrator can run `kubectl delete \
-         clusters.cluster.openmcp.cloud CLUSTER -n NAMESPACE`.",
-        kept.join(", ")
-    );
-    for cluster in clusters.iter().filter(|it| reported_volumes(it) == Some(true)) {
-        note(&format!("warning: this also deletes the volumes of {} before its grace ends", describe_cluster(cluster)));
-    }
-    Ok(())
-}
-
-/// Returns the Clusters in a namespace, and its retained ones elsewhere, as far as the user may list them.
-async fn list_team_clusters(platform: &PlatformClient, namespace: &str) -> anyhow::Result<Vec<Cluster>> {
-    let Some(mut clusters) = list_clusters(platform, None).await? else {
-        return Ok(list_clusters(platform, Some(namespace)).await?.unwrap_or_default());
-    };
-    clusters.retain(|cluster| {
-        let was_dedicated =
-            matches!(&cluster.spec.tenants[..], [it] if it.namespace == namespace && it.prefix.is_empty());
-        cluster.metadata.namespace.as_deref() == Some(namespace) || (was_dedicated && is_retained(cluster))
-    });
-    Ok(clusters)
-}
-
-/// Returns the Clusters that are not being deleted, or `None` if the user may not list them.
-async fn list_clusters(platform: &PlatformClient, namespace: Option<&str>) -> anyhow::Result<Option<Vec<Cluster>>> {
-    match platform.list::<Cluster>(namespace, PAGE_SIZE).await {
-        Ok(mut clusters) => {
-            clusters.retain(|cluster| cluster.metadata.deletion_timestamp.is_none());
-            Ok(Some(clusters))
-        }
-        Err(ListError::Failed(error)) if !error.is::<NotServed>() => Err(error),
-        Err(_) => Ok(None),
-    }
-}
-
-/// Returns whether a Cluster that would be deleted when idle has access, or has only just been released.
-fn is_in_use(cluster: &Cluster) -> bool {
-    cluster.spec.deletion_policy == Some(DeletionPolicy::WhenIdle)
-        && !cluster.spec.tenants.is_empty()
-        && !cluster.annotations().contains_key(IDLE_SINCE)
-        && !is_retained(cluster)
-}
-
-fn describe_cluster(cluster: &Cluster) -> String {
-    let key = format!("Cluster {}/{}", cluster.namespace().unwrap_or_default(), cluster.name_any());
-    match cluster.spec.tenants.last() {
-        Some(tenant) => format!("{} ({key})", tenant.name),
-        None => key,
-    }
 }
 
 /// Returns the objects of a Gardener resource that the user's RBAC rules name.

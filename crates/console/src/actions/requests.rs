@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
+use allotment_api::names::CREATED_BY;
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::{ClusterRequest, ClusterRequestSpec};
 use allotment_client::calls::scope::{Scope, post_params};
 use allotment_client::clusters::changes::Change;
+use allotment_client::clusters::creation;
+use allotment_client::clusters::deletion::{self, Deletion};
 use allotment_client::clusters::lifetimes::{self, Extension};
 use allotment_client::clusters::moves::{self, Destination};
 use allotment_client::clusters::{request_spec, request_status};
@@ -82,6 +85,24 @@ pub(super) async fn create_cluster(cx: &Context, scope: &Scope, form: &Form) -> 
     Ok(reply.unwrap_or_else(without_access).open(url(&path, &[])))
 }
 
+pub(super) async fn delete(scope: &Scope, request: &ClusterRequest) -> Result<Reply, Problem> {
+    let deletion = deletion::delete(scope, request).await?;
+    // The list offers the restore, in place of the command.
+    let undo = deletion.undo.as_ref().map(|_| "It is listed under Deleted clusters.".to_owned());
+    Ok(Reply::message(Deletion { undo, ..deletion }.to_string()).open(url(&["requests"], &[])))
+}
+
+pub(super) async fn undelete(scope: &Scope, form: &Form) -> Result<Reply, Problem> {
+    let name = form.name()?;
+    let deleted = form.object_name("deleted", "Deleted cluster")?;
+    if scope.get::<ClusterRequest>(name).await?.is_some_and(|existing| creation::is_current(&existing)) {
+        return Err(invalid("Name", "a cluster has this name; choose another"));
+    }
+
+    creation::undelete(scope, name, deleted).await.map_err(|failure| failure.error)?;
+    Ok(Reply::message(format!("Restored cluster {name}.")).open(url(&["requests", &scope.namespace, name], &[])))
+}
+
 pub(super) async fn extend(scope: &Scope, request: &ClusterRequest, form: &Form) -> Result<Reply, Problem> {
     let length = lifetimes::parse(form.get("by")).map_err(|cause| invalid("Extend by", &cause))?;
     Ok(Reply::message(lifetimes::extend(scope, &request.name_any(), Extension::By(length)).await?))
@@ -109,12 +130,13 @@ pub(super) async fn cancel_move(scope: &Scope, request: &ClusterRequest) -> Resu
 pub(super) async fn copy(scope: &Scope, request: &ClusterRequest, form: &Form) -> Result<Reply, Problem> {
     let snapshot = form.object_name("snapshot", "Snapshot name")?;
     let source = request.name_any();
-    let with_volumes = !form.get("with-volumes").is_empty();
+    let choice = form.get("with-volumes").parse::<bool>().ok();
+    let with_volumes = choice == Some(true);
     let interrupts_jobs = !form.get("interrupt-jobs").is_empty();
     if interrupts_jobs && !with_volumes {
         return Err(invalid("Interrupt Jobs", "only a snapshot with volumes stops Pods"));
     }
-    let wanted = snapshot_objects::Source { cluster: &source, with_volumes, interrupts_jobs };
+    let wanted = snapshot_objects::Source { cluster: &source, with_volumes: choice, interrupts_jobs };
     let submitted = snapshot_objects::submit(scope, snapshot, wanted).await.map_err(|failure| failure.error)?;
     if with_volumes {
         let page = url(&["snapshots", &scope.namespace, snapshot], &[]);
@@ -129,7 +151,7 @@ pub(super) async fn copy(scope: &Scope, request: &ClusterRequest, form: &Form) -
     Ok(Reply::message(format!("Took snapshot {snapshot}.")).open(url(&["requests", "new"], &query)))
 }
 
-/// Returns the request that the form replaces: the one that it edits, or a denied one with its name.
+/// Returns the request that the form replaces: the one that it edits, or the user's own denied one with its name.
 async fn correctable(cx: &Context, form: &Form) -> Result<Option<ClusterRequest>, Problem> {
     if !form.get("uid").is_empty() {
         let edited: ClusterRequest = form.object(cx).await?;
@@ -141,7 +163,8 @@ async fn correctable(cx: &Context, form: &Form) -> Result<Option<ClusterRequest>
         };
     }
     match cx.fetch::<ClusterRequest>(form.namespace()?, form.name()?).await {
-        Ok(existing) if verdict(&existing) == Some(Verdict::Denied) => Ok(Some(existing)),
+        // Its creator would get access to the cluster that replaces it.
+        Ok(existing) if verdict(&existing) == Some(Verdict::Denied) && is_own(cx, &existing) => Ok(Some(existing)),
         Ok(_) => Err(Problem::Invalid("A cluster with this name exists. Choose another name.".to_owned())),
         Err(Problem::NotFound(_) | Problem::Forbidden(_)) => {
             access::check_name(cx, form.namespace()?, form.name()?).await.map(|()| None)
@@ -162,6 +185,10 @@ fn desired(cx: &Context, form: &Form, existing: Option<ClusterRequest>) -> Resul
     request.spec.snapshot_ref = form.parse("from", "Start from", snapshot_objects::parse_reference)?;
     request.spec.lifetime = length.map(allotment_core::lifetimes::format);
     Ok(request)
+}
+
+fn is_own(cx: &Context, request: &ClusterRequest) -> bool {
+    request.annotations().get(CREATED_BY).is_none_or(|creator| cx.is_user(creator))
 }
 
 /// Returns the verdict for the current spec.

@@ -27,7 +27,7 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
     }
     let (access, purposes) = tokio::join!(cx.list::<AccessRow>(), summaries::purposes(cx, None));
     let key = ObjectKey::new(namespace, name);
-    let ClusterRow { summary, message, deleted_at } = ClusterRow::from_object(cluster.clone());
+    let ClusterRow { summary, message, deleted_at, .. } = ClusterRow::from_object(cluster.clone());
     let deletion = match (deleted_at, cluster.spec.deletion_policy) {
         (Some(_), _) => html! { (ui::time(cx, deleted_at)) ", if it stays idle" },
         (None, Some(DeletionPolicy::WhenIdle)) => html! { "When idle" },

@@ -8,6 +8,7 @@ pub(super) mod clusters;
 pub(super) mod control_plane;
 pub(super) mod control_planes;
 pub(super) mod decision;
+mod deleted_clusters;
 mod diagram;
 pub(super) mod guest;
 pub(super) mod hosts;

@@ -5,6 +5,7 @@ use allotment_api::requests::{ClusterRequest, ClusterRequestGrant, Purpose};
 use allotment_api::traits::LOCAL_NODES;
 use allotment_client::access::own_access::is_logical;
 use allotment_core::conditions;
+use allotment_core::requests::waives_idle_grace;
 use allotment_core::write::ObjectKey;
 use allotment_views::denial::Denial;
 use allotment_views::rejection::Rejections;
@@ -13,6 +14,7 @@ use allotment_views::team::{TeamSummary, usage_without_pods};
 use kube::ResourceExt as _;
 use maud::{Markup, html};
 
+use super::deleted_clusters::Undo;
 use super::request_actions::Sharing;
 use super::summaries::{self, AccessRow, ClusterRow, RequestRow, describe_trait};
 use super::{access, decision, pods, request_actions};
@@ -112,7 +114,13 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         prefers_personal: is_personal,
         opening: super::hosts::opening_notice(cx).await,
     };
-    let is_dedicated = grant.map(|grant| grant.spec.resolved.dedicated);
+    let is_dedicated = grant.as_ref().map(|grant| grant.spec.resolved.dedicated);
+    let undo = Undo {
+        grant: grant.as_ref(),
+        is_logical: is_logical(&request),
+        purposes: purposes.iter().filter(|purpose| request.spec.purposes.contains(&purpose.name_any())).collect(),
+        skips_grace: waives_idle_grace(&request),
+    };
     let actions = html! {
         @if offers_access { (request_actions::share(cx, &key, &row.uid, &sharing)) }
         @if !is_granted && may(Action::EDIT) { (request_actions::edit(cx, &key)) }
@@ -129,7 +137,7 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
             }
         }
         @if row.deadline.is_some() && may(Action::PATCH) { (request_actions::extend(cx, &key, &row.uid)) }
-        @if may(Action::DELETE) { (request_actions::delete(cx, &key, &row, is_dedicated == Some(false))) }
+        @if may(Action::DELETE) { (request_actions::delete(cx, &key, &row, &undo)) }
     };
     Ok(Page::new(name, body)
         .subtitle(format!("ClusterRequest in namespace {namespace}"))

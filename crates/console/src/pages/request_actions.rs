@@ -4,6 +4,7 @@ use allotment_core::write::ObjectKey;
 use maud::{Markup, html};
 
 use super::access::{self, identify};
+use super::deleted_clusters::Undo;
 use super::request_form::checkbox;
 use super::summaries::RequestRow;
 use crate::context::Context;
@@ -93,18 +94,23 @@ pub(super) fn copy(cx: &Context, key: &ObjectKey, uid: &str, has_volumes: bool) 
 
 fn volume_options() -> Markup {
     let choices = [
-        ("with-volumes", "Include the data in the volumes", "The cluster's Pods stop until the data is copied."),
-        ("interrupt-jobs", "Interrupt Jobs", "Stop the Pods even while a Job runs, whose Pods then fail."),
+        (
+            "true",
+            "Include the data in the volumes",
+            "The Pods that mount them stop meanwhile, and lose their emptyDir.",
+        ),
+        ("false", "Leave the data out", "The claims of each copy are empty."),
     ];
     html! {
         fieldset {
             legend { "Volumes" }
-            @for (name, label, hint) in choices {
+            @for (value, label, hint) in choices {
                 label.choice {
-                    input type="checkbox" name=(name) value="true";
+                    input type="radio" name="with-volumes" value=(value);
                     span { strong { (label) } span.small.muted { (hint) } }
                 }
             }
+            (checkbox("interrupt-jobs", "true", false, "Interrupt Jobs", "Stop the Pods even while a Job runs, whose Pods then fail."))
         }
     }
 }
@@ -140,12 +146,16 @@ pub(super) fn sleep_or_wake(cx: &Context, key: &ObjectKey, uid: &str, is_asleep:
             "Sleep",
             "sleep",
             "This stops the cluster's Pods until you wake it. It keeps its API and its volumes, but not the data in \
-             emptyDir. The Pods of running Jobs fail.",
+             emptyDir.",
         ),
     };
     let fields = identify(key, uid);
     let button = Button { label, action, fields: &fields, is_destructive: false };
-    let body = html! { p { (text) } (ui::command(cx, &["allot", action, "cluster", &key.name, "-n", &key.namespace])) };
+    let body = html! {
+        p { (text) }
+        @if !is_asleep { (checkbox("jobs", "true", false, "Interrupt Jobs", "The Pods of running Jobs fail.")) }
+        (ui::command(cx, &["allot", action, "cluster", &key.name, "-n", &key.namespace]))
+    };
     ui::dialog(action, &button, &format!("{label}: cluster {key}"), body)
 }
 
@@ -173,7 +183,7 @@ pub(super) fn cancel_move(cx: &Context, key: &ObjectKey, uid: &str) -> Markup {
     ui::dialog("cancel-move", &button, &format!("Cancel the move of cluster {key}"), body)
 }
 
-pub(super) fn delete(cx: &Context, key: &ObjectKey, request: &RequestRow, is_shared: bool) -> Markup {
+pub(super) fn delete(cx: &Context, key: &ObjectKey, request: &RequestRow, undo: &Undo<'_>) -> Markup {
     let fields = identify(key, &request.uid);
     let button = Button { label: "Delete", action: "delete", fields: &fields, is_destructive: true };
     let body = html! {
@@ -181,17 +191,7 @@ pub(super) fn delete(cx: &Context, key: &ObjectKey, request: &RequestRow, is_sha
             @let warning = html! { p { "It was created by " strong { (creator) } ", who may still need it." } };
             (ui::notice(Tone::Warning, "This is a teammate's cluster", warning))
         }
-        p {
-            "This revokes the access to the cluster and releases it. "
-            @if is_shared {
-                "The cluster is shared, so your namespaces remain in it until it is deleted. Remove your workloads and "
-                "Secrets first. "
-            } @else {
-                "A dedicated cluster is deleted with all its data, unless its deletion policy retains it. Its snapshots "
-                "remain. "
-            }
-            "You cannot undo this."
-        }
+        p { "This revokes the access to the cluster and releases it. " (undo.describe()) }
         (ui::command(cx, &["allot", "delete", "cluster", &key.name, "-n", &key.namespace]))
     };
     ui::dialog("delete-request", &button, &format!("Delete {key}?"), body)

@@ -5,7 +5,7 @@ use allotment_core::write::ObjectKey;
 use maud::{Markup, html};
 
 use super::summaries::RequestRow;
-use super::{guest, lists, request_actions};
+use super::{deleted_clusters, guest, lists, request_actions};
 use crate::context::Context;
 use crate::links;
 use crate::permissions::Action;
@@ -64,6 +64,7 @@ pub(crate) async fn list(cx: &Context) -> View {
         false => ("My clusters", "Open a cluster to get its kubeconfig, or to share, copy or delete it", "clusters"),
     };
     let button = new_button(cx).await;
+    let deleted = deleted_clusters::card(cx).await;
     let body = html! {
         div.card {
             div.toolbar { (ui::tabs(cx, "status", &tabs)) (ui::filter(cx, &format!("Filter {noun}"))) }
@@ -79,6 +80,7 @@ pub(crate) async fn list(cx: &Context) -> View {
                 (pager)
             }
         }
+        (deleted)
         @if !shared.is_empty() { (guest::card(cx, &shared)) }
         @if let Some(problem) = &listing.problem {
             (ui::notice(Tone::Warning, "Clusters that are shared with you may be missing", ui::sentence(&problem.to_string())))

@@ -9,6 +9,7 @@ use allotment_api::traits::TraitEntry;
 use allotment_client::access::roles;
 use allotment_core::access::people::holder_of;
 use allotment_core::catalog::IndexedCloudProfile;
+use allotment_core::requests::{DeletedCluster, end_of_grace};
 use allotment_core::write::ObjectKey;
 use allotment_core::{conditions, lifetimes};
 use allotment_machinery::duration::Duration;
@@ -32,6 +33,8 @@ pub(super) struct ClusterRow {
     pub(super) message: String,
     /// When the platform deletes the Cluster, if it stays idle.
     pub(super) deleted_at: Option<Timestamp>,
+    /// Set while an undelete can bring the cluster back.
+    pub(super) deleted: Option<Box<DeletedCluster>>,
 }
 
 impl Cached for ClusterRow {
@@ -45,7 +48,8 @@ impl Cached for ClusterRow {
         let idle_since = summary.idle_since.filter(|_| cluster.spec.deletion_policy == Some(DeletionPolicy::WhenIdle));
         ClusterRow {
             message: cause.map(|condition| condition.message.clone()).unwrap_or_default(),
-            deleted_at: after(idle_since, cluster.spec.idle_grace.as_deref()),
+            deleted_at: idle_since.map(|since| end_of_grace(&cluster, since)),
+            deleted: DeletedCluster::of(&cluster).map(Box::new),
             summary,
         }
     }

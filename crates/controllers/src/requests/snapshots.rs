@@ -225,7 +225,7 @@ impl SnapshotController {
             Err(damage) => return Ok(Stored::Refused(damage.to_string())),
         };
         // The objects come last, so their marker also proves that the data is complete.
-        if snapshot.spec.with_volumes
+        if snapshot.spec.has_volumes()
             && let Some(unfinished) = self.take_volumes(snapshot, &cluster, &mut request).await
         {
             return Ok(unfinished);

@@ -5,15 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use allotment_api::names;
 use allotment_api::reasons::{ClusterConditionReason, ConditionType, ProviderReason};
 use allotment_api::requests::{Cluster, ClusterSpec, ClusterStatus, DeletionPolicy, PurposeSpec};
-use allotment_machinery::duration::Duration;
 use allotment_machinery::text::join_truncated;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
 use serde_json::json;
 
-use super::aggregate::{DEFAULT_IDLE_GRACE, retention};
+use super::aggregate::retention;
 use super::displacement::gives_way;
+use super::grace::end_of_grace;
 use super::index::{RequestIndex, is_provisioned, tenant_key};
 use super::new_cluster::ceilings;
 use super::plan::{ClusterPlan, ConfirmAbsent};
@@ -333,9 +333,7 @@ fn decide_idle(index: &RequestIndex, cluster: &Cluster, unused: bool, now: Times
         |name| annotate(Kind::Cluster, metadata, &BTreeMap::from([(name, Some(whole_seconds(now).to_string()))]));
     let since = annotation(metadata, names::IDLE_SINCE).and_then(|text| text.parse::<Timestamp>().ok());
     let Some(since) = since else { return ClusterPlan::MarkIdle(mark(names::IDLE_SINCE)) };
-    let grace = cluster.spec.idle_grace.as_deref().unwrap_or(DEFAULT_IDLE_GRACE).parse::<Duration>();
-    let grace = grace.unwrap_or(Duration::from_secs(300)).as_nanos().max(0);
-    let deadline = since.saturating_add(SignedDuration::from_nanos(grace)).unwrap_or(Timestamp::MAX);
+    let deadline = end_of_grace(cluster, since);
     if now < deadline && !index.skips_idle_grace(cluster) {
         return ClusterPlan::Done { again: Some(deadline) };
     }

@@ -21,6 +21,7 @@ mod expressions;
 mod filling;
 mod findings;
 mod forecast;
+mod grace;
 mod index;
 mod limits;
 mod local_nodes;
@@ -60,6 +61,7 @@ pub use expressions::{Constancy, Equivalences, Expression};
 pub use filling::{FILLING, Filling};
 pub use findings::Findings;
 pub use forecast::{Forecast, forecast, forecast_with_all_findings};
+pub use grace::{DeletedCluster, VOLUME_GRACE, awaits_volume_report, end_of_grace};
 pub(crate) use index::live_tenants;
 pub use index::{
     DirtyKeys, MAX_TENANT_RECORDS, Object, ObjectKind, RequestIndex, TeamEntry, is_closed_to_others, is_provisioned,
@@ -81,7 +83,7 @@ pub use select::{Placement, Refusal, counts_against};
 pub use spares::decide_purpose;
 pub use spares::is_spare;
 pub use survival::is_retained;
-pub use undelete::can_be_undeleted;
+pub use undelete::{FormerRequest, can_be_undeleted};
 pub use upgrades::UpgradeError;
 pub use versions::{ChosenVersion, SupportedVersions, Version};
 pub use virtual_clusters::{OPENED_HOST_PORTS, PLATFORM_PURPOSE, UNISOLATED_HOST, has_trait};

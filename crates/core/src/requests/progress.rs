@@ -106,7 +106,8 @@ fn sleep(index: &RequestIndex, request: &ClusterRequest, cluster: &Cluster) -> O
     let report = |reason, message| Some(Report::new(phase == Phase::Asleep, reason, message));
     if let Some(hold) = hold {
         let state = if phase == Phase::Asleep { "are stopped" } else { "are stopping" };
-        let message = format!("the Pods {state} until {} has copied their volumes", hold.holder);
+        let pods = if hold.holder.stops_all_pods() { "Pods" } else { "Pods with claims" };
+        let message = format!("the {pods} {state} until {} has copied their volumes", hold.holder);
         let obstacle = obstacle.map(|obstacle| format!("; {obstacle}")).unwrap_or_default();
         return report(Reason::HeldForTransfer, format!("{message}{obstacle}"));
     }

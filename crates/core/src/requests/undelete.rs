@@ -8,15 +8,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use allotment_api::hosts::FINALIZER as VIRTUAL_FINALIZER;
+use allotment_api::hosts::{FINALIZER as VIRTUAL_FINALIZER, HAS_VOLUMES};
 use allotment_api::names;
-use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestSpec, Tenant};
+use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestSpec, SleepSettings, Tenant};
 use allotment_machinery::text::join_truncated;
 use k8s_openapi::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::aggregate::Aggregated;
+use super::grace::DeletedCluster;
 use super::index::{RequestIndex, is_provisioned, running_version};
 use super::released::waives_idle_grace;
 use super::request::patch_tenants;
@@ -33,18 +34,35 @@ pub(super) const DELETED_REQUEST: &str = "cluster.openmcp.cloud/deleted-request"
 const MIN_LIFETIME: Duration = Duration::from_secs(60);
 /// The most deleted clusters that a message names.
 const MAX_NAMES: usize = 10;
+/// The most labels that a record keeps, so that it always fits an annotation.
+const MAX_LABELS: usize = 256;
 const REVOCATION_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// What a Cluster remembers of its deleted request.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Release {
+pub(super) struct Release {
     owner: Owner,
-    deleted_at: Timestamp,
+    pub(super) deleted_at: Timestamp,
     /// The creation of the cluster's first request, from which `maxLifetime` counts.
     first_created: Timestamp,
+    /// The [`settings`] of the request.
     spec: ClusterRequestSpec,
     lifetime: Option<String>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    labels: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) creator: Option<String>,
+    /// Whether the cluster gets a longer grace if it has volumes.
+    #[serde(default)]
+    pub(super) extends_for_volumes: bool,
+}
+
+/// What an undelete takes over from a deleted request.
+#[derive(Clone, Debug)]
+pub struct FormerRequest {
+    pub spec: ClusterRequestSpec,
+    pub labels: BTreeMap<String, String>,
 }
 
 /// The UIDs of a namespace and of its Project. A later one with the same name has another.
@@ -63,18 +81,28 @@ struct Candidate<'a> {
 }
 
 impl Release {
-    fn of(cluster: &Cluster) -> Option<Self> {
+    pub(super) fn of(cluster: &Cluster) -> Option<Self> {
         serde_json::from_str(annotation(&cluster.metadata, DELETED_REQUEST)?).ok()
     }
 }
 
 impl RequestIndex {
-    /// Returns the spec of the deleted request whose cluster a request with `spec.undelete` would get.
+    /// Returns the deleted request whose cluster a request with `spec.undelete` would get.
     ///
     /// # Errors
     /// Explains that there is no such cluster.
-    pub fn spec_of_deleted(&self, deleted: &ObjectKey) -> Result<ClusterRequestSpec, String> {
-        Ok(self.find_deleted(deleted)?.release.spec)
+    pub fn former_request(&self, deleted: &ObjectKey) -> Result<FormerRequest, String> {
+        let Release { spec, labels, .. } = self.find_deleted(deleted)?.release;
+        Ok(FormerRequest { spec, labels })
+    }
+
+    /// Returns the deleted clusters of a namespace that `is_selected` accepts, by name.
+    pub fn deleted_clusters(&self, namespace: &str, is_selected: impl Fn(&Cluster) -> bool) -> Vec<DeletedCluster> {
+        let clusters = self.deleted_in(namespace).into_iter().map(|candidate| candidate.cluster);
+        let mut deleted: Vec<DeletedCluster> =
+            clusters.filter(|it| is_selected(it)).filter_map(DeletedCluster::of).collect();
+        deleted.sort();
+        deleted
     }
 
     /// Returns the record that the release of a request leaves on its Cluster, if the Cluster can be given back.
@@ -87,13 +115,26 @@ impl RequestIndex {
         if !finalizers.iter().any(|finalizer| has_finalizer(&cluster.metadata, finalizer)) {
             return None;
         }
+
         let metadata = &request.metadata;
+        let is_virtual = has_finalizer(&cluster.metadata, VIRTUAL_FINALIZER);
+        let has_own_grace = |name: &String| self.purpose(name).is_some_and(|purpose| purpose.idle_grace.is_some());
+        let has_default_grace = !cluster.spec.purposes.iter().all(has_own_grace);
         let release = Release {
             owner: self.owner_of(metadata.namespace.as_deref()?),
             deleted_at: metadata.deletion_timestamp.as_ref()?.0,
             first_created: lifetimes::first_created(metadata)?,
-            spec: request.spec.selection(),
+            spec: settings(&request.spec),
             lifetime: lifetimes::of(request).map(lifetimes::format),
+            labels: metadata
+                .labels
+                .iter()
+                .flatten()
+                .take(MAX_LABELS)
+                .map(|(key, value)| (key.clone(), value.clone()))
+                .collect(),
+            creator: annotation(metadata, names::CREATED_BY).map(str::to_owned),
+            extends_for_volumes: is_virtual && has_default_grace && !lifetimes::has_expired(metadata),
         };
         serde_json::to_string(&release).ok()
     }
@@ -242,6 +283,21 @@ impl RequestIndex {
     }
 }
 
+/// Returns the fields of a request that describe its cluster. The others ask for something that happens once, and the
+/// lifetime starts again.
+fn settings(spec: &ClusterRequestSpec) -> ClusterRequestSpec {
+    let sleep = spec.sleep.clone().map(|sleep| SleepSettings { start_asleep: false, ..sleep });
+    ClusterRequestSpec {
+        nodes: None,
+        snapshot_ref: None,
+        undelete: None,
+        move_to: None,
+        lifetime: None,
+        sleep,
+        ..spec.clone()
+    }
+}
+
 /// Returns whether a released Cluster has recorded its request, and its removal has not begun.
 pub fn can_be_undeleted(cluster: &Cluster) -> bool {
     let metadata = &cluster.metadata;
@@ -259,6 +315,6 @@ pub(super) fn await_revocation(cluster: &Cluster, now: Timestamp) -> Option<Time
 /// Returns the write that replaces a Cluster's released tenant, and ends its idle grace.
 pub(super) fn give_back(cluster: &Cluster, tenant: &Tenant) -> Write {
     let removed: BTreeMap<_, _> =
-        [DELETED_REQUEST, names::IDLE_SINCE, ACCESS_ENDED].map(|key| (key, None::<String>)).into();
+        [DELETED_REQUEST, names::IDLE_SINCE, ACCESS_ENDED, HAS_VOLUMES].map(|key| (key, None::<String>)).into();
     patch_tenants(&cluster.metadata, &[tenant], Some(json!(removed)))
 }

@@ -116,7 +116,7 @@ pub fn pending_id(snapshot: &ClusterSnapshot) -> Option<String> {
 
 /// Returns the ID of the version for which the source's Pods must stop. Its checks have passed once it has an entry.
 pub fn holding_id(snapshot: &ClusterSnapshot) -> Option<String> {
-    if !snapshot.spec.with_volumes || snapshot.spec.from_file {
+    if !snapshot.spec.has_volumes() || snapshot.spec.from_file {
         return None;
     }
     pending_id(snapshot).filter(|id| DataIndex::known(snapshot).versions.contains_key(id))
@@ -154,7 +154,7 @@ pub fn with_data(snapshot: &ClusterSnapshot, mut content: SnapshotContent, prese
 
 /// Checks stored objects that have no volumes against the spec. Release 0.4 ignores `spec.withVolumes`.
 pub fn without_data(snapshot: &ClusterSnapshot, id: &str, content: SnapshotContent) -> Stored {
-    if !snapshot.spec.with_volumes || snapshot.spec.from_file || id != snapshot.desired_data_id() {
+    if !snapshot.spec.has_volumes() || snapshot.spec.from_file || id != snapshot.desired_data_id() {
         return Stored::Present(content);
     }
     let cause = "an earlier release took the snapshot without its volumes; take it again with --replace";
@@ -188,7 +188,7 @@ mod tests {
         let metadata = json!({"uid": "u", "finalizers": [ClusterSnapshot::FINALIZER], "annotations": annotations});
         let mut snapshot = ClusterSnapshot::of_request("golden", "base");
         snapshot.metadata = serde_json::from_value(metadata).unwrap();
-        snapshot.spec.with_volumes = true;
+        snapshot.spec.with_volumes = Some(true);
         snapshot.spec.serial = serial;
         snapshot
     }

@@ -6,14 +6,18 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use allotment_admission::{Caller, Config, Denial, Operation, Write};
+use allotment_api::requests::Cluster;
 use allotment_apiserver::auth::UserInfo;
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest};
 use allotment_apiserver::status::{ApiError, ErrorSubject};
+use allotment_controllers::cluster_id;
 use allotment_controllers::controlplanes::ControlPlaneOptions;
 use allotment_core::controlplanes::Channels;
+use allotment_framework::ObjectKey;
 use allotment_machinery::env::Clock;
 use allotment_machinery::json;
-use allotment_store::Store;
+use allotment_machinery::sync::IgnorePoison as _;
+use allotment_store::{Store, Tenant};
 use kube::Client;
 use serde::Serialize;
 
@@ -63,6 +67,18 @@ impl Context {
             client: OnceLock::new(),
             control_planes: OnceLock::new(),
         }
+    }
+
+    /// Returns the store with the objects of a logical or virtual Cluster, and their tenant there.
+    ///
+    /// # Errors
+    /// Fails if this replica does not serve the Cluster yet, so that a check of its objects cannot be skipped.
+    pub(super) fn objects_of(&self, cluster: &Cluster) -> Result<(Arc<dyn Store>, Tenant), ApiError> {
+        let served = self.logical_clusters.lock().ignore_poison().clone();
+        let found = served.and_then(|served| served.find(&ObjectKey::of(&cluster.metadata), &cluster_id(cluster)));
+        let (server, tenant) = found
+            .ok_or_else(|| ApiError::unavailable("the cluster's objects cannot be checked yet; retry in a moment"))?;
+        Ok((server.store().clone(), tenant))
     }
 
     /// Gives the plugins the store. They coordinate with other replicas through it, if it is shared.

@@ -29,7 +29,7 @@ use crate::areas::write_rule;
 const SECRET_NAMESPACES: [&str; 3] = [PLANES_NAMESPACE, SYSTEM_NAMESPACE, GARDEN_NAMESPACE];
 /// Maximum number of access reviews for one message. The dependents beyond them are only counted.
 const MAX_REVIEWS: usize = 32;
-const TO_FORCE: Permission<'static> =
+pub(super) const TO_FORCE: Permission<'static> =
     Permission { verb: "delete", group: GROUP, resource: "clusters", namespace: "", name: "" };
 
 #[derive(Debug)]

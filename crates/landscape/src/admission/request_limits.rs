@@ -11,7 +11,7 @@ use allotment_api::requests::{ClusterRequest, Purpose};
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_controllers::MOVED_FROM;
-use allotment_core::requests::{DELETE_RELEASED, NamespaceUsage, Object, RequestIndex};
+use allotment_core::requests::{DELETE_RELEASED, DeletedCluster, NamespaceUsage, Object, RequestIndex};
 use allotment_fields::Fields as _;
 use allotment_machinery::json::Value;
 use allotment_macros::async_impl;
@@ -87,6 +87,13 @@ impl RequestLimits {
             && (has(request.old, REQUESTED_BY_OPERATOR) || changes_author(request))
     }
 
+    fn describe_deleted(&self, namespace: &str, purpose: &String) -> Option<String> {
+        let controllers = self.context.controllers.with_complete_index()?;
+        let deleted =
+            controllers.with_index(|it| it.deleted_clusters(namespace, |it| it.spec.purposes.contains(purpose)));
+        DeletedCluster::describe_all(&deleted)
+    }
+
     /// Claims room under the limits of the Purposes that a tenant adds to a request. Returns the denial if it has none.
     async fn exceeded_limit(&self, request: &AdmissionRequest<'_>) -> Result<Option<String>, LookupError> {
         if !self.applies_to(request) {
@@ -102,11 +109,12 @@ impl RequestLimits {
             |usage: &NamespaceUsage| usage.requests.len() + usage.idle_clusters >= usage.limit.saturating_mul(2);
         let churning = usages.iter().find(|(_, usage)| usage.requests.len() < usage.limit && is_churning(usage));
         let denial = if let Some((purpose, NamespaceUsage { idle_clusters, limit, .. })) = churning {
+            let deleted = self.describe_deleted(namespace, purpose).map(|text| format!("; {text}")).unwrap_or_default();
             format!(
                 "{idle_clusters} Clusters of Purpose {purpose:?} that namespace {namespace:?} has released still exist, \
                  and it can have {} of them and of requests together; deleting requests does not help, so retry after \
-                 the Purpose's idleGrace, which is 5m by default, or delete all released data of the namespace by \
-                 annotating one of its existing ClusterRequests with {DELETE_RELEASED}=true",
+                 the Purpose's idleGrace, or delete all released data of the namespace by \
+                 annotating one of its existing ClusterRequests with {DELETE_RELEASED}=true{deleted}",
                 limit.saturating_mul(2)
             )
         } else {

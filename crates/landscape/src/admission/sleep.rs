@@ -1,26 +1,33 @@
 //! The admission plugin for the settings of a cluster's sleep.
 
+use std::sync::Arc;
+
 use allotment_admission::Denial;
-use allotment_api::names::GROUP;
-use allotment_api::requests::SleepSettings;
+use allotment_api::names::{CLUSTER_NAME, GROUP};
+use allotment_api::requests::{Cluster, SleepSettings};
 use allotment_api::traits::VIRTUAL;
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
+use allotment_core::requests::tenant_of;
 use allotment_core::sleep::parse_idle_time;
 use allotment_fields::Fields as _;
+use allotment_framework::ObjectKey;
 use allotment_machinery::field::FieldError;
 use allotment_macros::async_impl;
+use allotment_syncer::find_running_work;
 
-use super::context::denial_error;
+use super::context::{Context, denial_error};
 use super::request_limits::writes_object;
 use super::upgrades::{changes, path};
 
 const IDLE_TIME: &str = "spec.sleep.afterIdle";
+const REQUESTED: &str = "spec.sleep.requested";
+const INTERRUPT_JOBS: &str = "spec.sleep.interruptJobs";
 const ON_VISIT: &str = "spec.sleep.onVisit";
 const START_ASLEEP: &str = "spec.sleep.startAsleep";
 
 #[derive(Debug)]
-pub(crate) struct Sleep;
+pub(crate) struct Sleep(pub(crate) Arc<Context>);
 
 #[async_impl]
 impl InProcessAdmission for Sleep {
@@ -38,7 +45,37 @@ impl InProcessAdmission for Sleep {
             check_request(request)
         };
         checked.map_err(|error| denial_error(Denial::Invalid(vec![error]), request))?;
+        self.check_jobs(request).await?;
         Ok(Vec::from_iter(warn_of_unused_visits(request)))
+    }
+}
+
+impl Sleep {
+    /// Refuses to start a requested sleep that would fail a Job, unless the request accepts that.
+    async fn check_jobs(&self, request: &AdmissionRequest<'_>) -> Result<(), ApiError> {
+        let starts_sleep = request.object.flag(REQUESTED) && !request.old.flag(REQUESTED);
+        if !starts_sleep || request.object.flag(INTERRUPT_JOBS) {
+            return Ok(());
+        }
+
+        // The provider checks again before it stops a Pod, which covers a cluster that cannot be read here.
+        let Some(cluster) = self.cluster_of(request) else { return Ok(()) };
+        let Ok((store, tenant)) = self.0.objects_of(&cluster) else { return Ok(()) };
+        let Ok(Some(work)) = find_running_work(store, &tenant).await else { return Ok(()) };
+
+        let message = format!(
+            "{REQUESTED}: {work} is running, and would fail when the Pods stop; wait until it has finished, or accept \
+             that with --interrupt-jobs ({INTERRUPT_JOBS})"
+        );
+        Err(denial_error(Denial::Forbidden(message), request))
+    }
+
+    fn cluster_of(&self, request: &AdmissionRequest<'_>) -> Option<Arc<Cluster>> {
+        let key = ObjectKey::parse(request.old.entry("metadata.annotations", CLUSTER_NAME)?)?;
+        let cluster = self.0.controllers.get()?.cluster(&key)?;
+        // The request's author can write the annotation.
+        tenant_of(&cluster, request.old.text("metadata.uid"))?;
+        Some(cluster)
     }
 }
 
@@ -46,7 +83,7 @@ fn check_request(request: &AdmissionRequest<'_>) -> Result<(), FieldError> {
     check_idle_time(request, IDLE_TIME, Some(SleepSettings::NEVER))?;
     check_start(request)?;
     let has_idle_time = parse_idle_time(request.object.text(IDLE_TIME)).is_some();
-    let has_flag = ["spec.sleep.requested", ON_VISIT, START_ASLEEP].into_iter().any(|field| request.object.flag(field));
+    let has_flag = [REQUESTED, ON_VISIT, START_ASLEEP].into_iter().any(|field| request.object.flag(field));
     let asks_for_sleep = has_idle_time || has_flag;
     if !asks_for_sleep || !changes(request, "spec.sleep") {
         return Ok(());

@@ -21,7 +21,9 @@ use allotment_core::snapshots::signatures::{copy_message, offer_message, take_me
 use allotment_core::snapshots::volumes::warn_of_empty_claims;
 use allotment_core::write::ObjectKey;
 use allotment_fields::Fields as _;
+use allotment_machinery::text::join_truncated;
 use allotment_macros::async_impl;
+use allotment_syncer::claims_with_data;
 use kube::{Api, Client, ResourceExt as _};
 use serde::de::DeserializeOwned;
 
@@ -31,6 +33,7 @@ use super::lookup::{LookupError, Permission, failed, is_allowed, with_timeout};
 use super::request_limits::writes_object;
 
 const SNAPSHOTS: &str = "clustersnapshots";
+const MAX_NAMED_CLAIMS: usize = 10;
 
 /// Checks the writes that take or use a snapshot, and records the UID of the object that it has checked.
 #[derive(Debug)]
@@ -190,7 +193,11 @@ impl SnapshotAdmission {
         }
         let state = with_timeout(read_source(self.client()?, source)).await?;
         let cluster = check_source(&state, source, &request.user.groups).map_err(deny)?;
-        if request.object.flag("spec.withVolumes") && !has_finalizer(&cluster.metadata, hosts::FINALIZER) {
+        let is_virtual = has_finalizer(&cluster.metadata, hosts::FINALIZER);
+        if is_virtual && !request.object.has("spec.withVolumes") {
+            self.check_no_data(request, cluster).await?;
+        }
+        if request.object.flag("spec.withVolumes") && !is_virtual {
             let message = format!(
                 "spec.withVolumes: the cluster of ClusterRequest {source} is a logical cluster, which runs no Pods and \
                  has no volumes; omit --with-volumes, or remove the field"
@@ -200,6 +207,23 @@ impl SnapshotAdmission {
         let uid = cluster.uid().unwrap_or_default();
         let message = Some(take_message(namespace, &uid));
         Ok(Approval { mark: Some((ClusterSnapshot::SOURCE_UID, uid)), message, ..Approval::default() })
+    }
+
+    /// Refuses a snapshot that would omit the data of claims although nobody has chosen that.
+    async fn check_no_data(&self, request: &AdmissionRequest<'_>, cluster: &Cluster) -> Result<(), ApiError> {
+        let (store, tenant) = self.0.objects_of(cluster)?;
+        let claims =
+            claims_with_data(store, &tenant).await.map_err(|error| ApiError::unavailable(error.to_string()))?;
+        if claims.is_empty() {
+            return Ok(());
+        }
+
+        let message = format!(
+            "spec.withVolumes: the snapshot would lack the data of the claims {}; to copy it, pass --with-volumes \
+             (withVolumes: true), and to leave it out, --without-volumes (withVolumes: false)",
+            join_truncated(&claims, MAX_NAMED_CLAIMS)
+        );
+        Err(denial_error(Denial::Forbidden(message), request))
     }
 
     async fn require_use(&self, request: &AdmissionRequest<'_>, field: &str, key: &ObjectKey) -> Result<(), ApiError> {

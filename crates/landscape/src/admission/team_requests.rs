@@ -6,6 +6,7 @@ use std::sync::Arc;
 use allotment_admission::Denial;
 use allotment_api::names::GROUP;
 use allotment_api::requests::ClusterRequest;
+use allotment_api::tenancy::Quota;
 use allotment_api::tenancy::names::{MODIFY_QUOTA, PROJECT_NAMESPACE_PREFIX};
 use allotment_api::traits;
 use allotment_apiserver::server::{AdmissionGuard, AdmissionOperation, AdmissionRequest, InProcessAdmission};
@@ -13,6 +14,7 @@ use allotment_apiserver::status::{ApiError, Cause};
 use allotment_controllers::MOVED_FROM;
 use allotment_core::requests::RequestIndex;
 use allotment_fields::Fields as _;
+use allotment_framework::ObjectKey;
 use allotment_macros::async_impl;
 use allotment_store::LockMode;
 use kube::api::ListParams;
@@ -100,10 +102,18 @@ impl TeamRequests {
         Ok(stored.iter().filter(|it| it.metadata.deletion_timestamp.is_none()).map(|it| it.name_any()).collect())
     }
 
+    /// Returns whether an undelete has the quota that an operator gave to the deleted request.
+    fn restores_quota(&self, request: &AdmissionRequest<'_>) -> bool {
+        let Some(name) = request.object.field("spec.undelete.name").as_str() else { return false };
+        let former = self.read(|index| index.former_request(&ObjectKey::new(request.namespace, name)).ok());
+        let requested = serde_json::from_slice::<Quota>(&request.object.field("spec.quota").to_vec()).ok();
+        request.operation == AdmissionOperation::Create && former.is_some_and(|former| former.spec.quota == requested)
+    }
+
     async fn check_cluster_quota(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
         let new = request.object.at(&["spec", "quota"]);
         let old = request.old.at(&["spec", "quota"]);
-        if !writes_object(request) || new == old {
+        if !writes_object(request) || new == old || self.restores_quota(request) {
             return Ok(Vec::new());
         }
         if !self.context.config.is_platform(&caller(request.user))

@@ -36,12 +36,18 @@ impl InProcessAdmission for Undeletes {
         let Some(controllers) = self.0.controllers.with_complete_index() else {
             return Err(ApiError::unavailable("the platform is still starting; retry in a moment"));
         };
-        let former = controllers.with_index(|index| index.spec_of_deleted(&deleted)).map_err(|cause| {
+        let former = controllers.with_index(|index| index.former_request(&deleted)).map_err(|cause| {
             let error = FieldError::invalid(&Path::new("spec").child("undelete").child("name"), name, cause);
             denial_error(Denial::Invalid(vec![error]), request)
         })?;
-        let former = json::parse(&serde_json::to_vec(&former).unwrap_or_default()).unwrap_or_default();
+
         // The author's own fields replace those of the deleted request.
+        for (key, value) in former.labels {
+            if request.object.entry("metadata.labels", &key).is_none() {
+                request.object.set_entry("metadata.labels", &key, value);
+            }
+        }
+        let former = json::parse(&serde_json::to_vec(&former.spec).unwrap_or_default()).unwrap_or_default();
         let mut own = request.object.take_field("spec");
         own.take_field("purposes");
         request.object.set("spec", merge::apply(former, own));

@@ -22,7 +22,7 @@ use std::sync::Arc;
 use allotment_controllers::Settings;
 use k8s_openapi::api::rbac::v1::ClusterRole;
 
-use crate::admission::{BundledRoles, Chain, Context, DependentsAdmission};
+use crate::admission::{BundledRoles, Chain, Context, Deletions, DependentsAdmission};
 pub(crate) use descriptor::{Area, Defaults, Manifest, Ownership, Roles, write_rule};
 pub(crate) use permissions::{CLUSTER_RULES, RequiredRule, SYSTEM_NAMESPACE_RULES};
 
@@ -46,6 +46,7 @@ pub(crate) fn enabled(settings: &Settings) -> Vec<Area> {
 /// Builds the admission chain of `areas`.
 pub(crate) fn admission_chain(areas: &[Area], context: &Arc<Context>) -> Chain {
     Chain::new(areas.iter().map(|area| (area.admission)(context.clone())).collect())
+        .with_first(Deletions(context.clone()))
         .with_first(DependentsAdmission(context.clone()))
         .with_first(BundledRoles::new(context.clone(), cluster_roles(areas)))
 }

@@ -69,7 +69,7 @@ pub(crate) const AREA: Area = Area {
             Box::new(UserBlocks(context.clone())),
             Box::new(AccessAudit),
             lifetimes,
-            Box::new(Sleep),
+            Box::new(Sleep(context.clone())),
             Box::new(Upgrades(context.clone())),
             formats,
             marks,

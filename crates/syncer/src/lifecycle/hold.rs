@@ -17,7 +17,7 @@ use allotment_core::sleep::{HoldRequest, Holder, Phase, Record};
 use allotment_framework::ObjectKey;
 use allotment_store::StoreError;
 use allotment_volumes::{Applicant, Failure};
-use allotment_workloads::{Kind, Object, is_finished};
+use allotment_workloads::{Kind, Object};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 
@@ -25,7 +25,8 @@ use super::{Lifecycle, RECHECK_INTERVAL, Result, failed};
 use crate::host::Hosts;
 use crate::names::VirtualCluster;
 use crate::replica::request_of;
-use crate::translate::stop::{is_stopped, runs_to_completion};
+use crate::translate::stop::describe_running_work;
+use crate::views::Pod;
 
 /// The time in which the Pods must stop. One Pod on a broken node must not keep the others stopped.
 const STOP_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
@@ -41,7 +42,7 @@ pub(crate) enum HoldState {
     Blocked(String),
     /// Another holder has the cluster, or the Pods are stopping. The message says which.
     Waiting(String),
-    /// No Pod of the cluster runs. Data that was read under a hold with another ID may be outdated.
+    /// No Pod with a claim runs. Data that was read under a hold with another ID may be outdated.
     Held { id: String },
 }
 
@@ -66,7 +67,7 @@ impl HoldState {
             return Ok(HoldState::Waiting(format!("waiting until {} has copied the volumes", hold.holder)));
         }
         // After a restore, the record can be older than the Pods on the host.
-        let is_empty = hosts.syncer(&cluster.host).is_some_and(|it| it.has_no_pods(&cluster.namespace));
+        let is_empty = hosts.syncer(&cluster.host).is_some_and(|it| it.has_stopped(&cluster.namespace, record));
         if record.phase != Phase::Asleep || !is_empty {
             return Ok(HoldState::stopping(record));
         }
@@ -192,21 +193,16 @@ async fn find_running_work(
     record: &Record,
     request: &HoldRequest,
 ) -> std::result::Result<Option<String>, StoreError> {
-    // A sleep or an earlier hold already stops all Pods.
-    if request.interrupts_jobs || record.is_asleep() {
+    if request.interrupts_jobs {
         return Ok(None);
     }
-    hosts.leader.replica.sources.find_map(&cluster.tenant, Kind::Pod, describe_running_work).await
-}
-
-fn describe_running_work(pod: &Object) -> Option<String> {
-    if !runs_to_completion(pod) || is_finished(pod) || is_stopped(pod) || pod.is_terminating() {
-        return None;
-    }
-    Some(match pod.controller().filter(|owner| owner.kind == Kind::Job.name()) {
-        Some(job) => format!("Job {}/{}", pod.namespace(), job.name),
-        None => format!("Pod {}/{}", pod.namespace(), pod.name()),
-    })
+    let describe = |pod: &Object| {
+        let mounts_claim = Pod(pod).mounts_claim();
+        // A sleep or an earlier hold may already stop the Pod.
+        let would_stop = (mounts_claim || request.holder.stops_all_pods()) && !record.stops_pod(mounts_claim);
+        would_stop.then(|| describe_running_work(pod))?
+    };
+    hosts.leader.replica.sources.find_map(&cluster.tenant, Kind::Pod, describe).await
 }
 
 #[cfg(test)]

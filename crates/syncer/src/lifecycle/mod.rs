@@ -31,6 +31,8 @@ use serde_json::{Value, json};
 use crate::host::Hosts;
 use crate::names::VirtualCluster;
 use crate::replica::Sources;
+use crate::translate::claim_deletion::has_data;
+use crate::translate::volume_history::holds_data;
 
 /// The interval at which an obstacle is checked again.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -102,20 +104,28 @@ impl Lifecycle<'_> {
         if is_on_host { self.reconcile_takeover().await } else { Ok(Handover::Later) }
     }
 
-    /// Tells the command that deletes a cluster whether there is data that needs the idle grace.
+    /// Records whether a deleted cluster has data, which decides how long its grace is.
     async fn report_volumes(&mut self) -> Result<()> {
         let tenants = &self.object.spec.tenants;
         let mut report = None;
         if !tenants.is_empty() && tenants.iter().all(|tenant| tenant.released) {
-            // A claim that is still pending here can be bound on the host.
-            let claims =
-                self.sources().count(&self.cluster.tenant, Kind::PersistentVolumeClaim).await.map_err(failed)?;
-            report = Some((claims > 0).to_string());
+            report = Some(self.has_volumes().await?.to_string());
         }
         if self.object.annotations().get(HAS_VOLUMES) == report.as_ref() {
             return Ok(());
         }
         self.patch(json!({"metadata": {"annotations": {HAS_VOLUMES: report}}})).await
+    }
+
+    async fn has_volumes(&self) -> Result<bool> {
+        let claims = self.claims().await?;
+        if claims.is_empty() || claims.iter().any(has_data) {
+            return Ok(!claims.is_empty());
+        }
+
+        // A claim that is still pending here can be bound on the host.
+        let syncer = self.hosts.syncer(&self.cluster.host).filter(|syncer| syncer.is_listed());
+        Ok(syncer.is_none_or(|syncer| syncer.volumes(&self.cluster.namespace).iter().any(|copy| holds_data(copy))))
     }
 
     /// Edits all objects of a kind in the store. `edit` returns false to delete one.

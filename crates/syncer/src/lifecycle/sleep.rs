@@ -16,7 +16,8 @@ use super::{Lifecycle, RECHECK_INTERVAL, Result, failed};
 use crate::connections::has_passed;
 use crate::settings::Settings;
 use crate::translate::services;
-use crate::translate::stop::{Mark, is_stopped};
+use crate::translate::stop::{Mark, describe_running_work, is_stopped};
+use crate::views::Pod;
 
 /// The time after which a cluster is awake, even if some of its Pods do not become ready.
 const READINESS_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
@@ -91,6 +92,15 @@ impl Lifecycle<'_> {
                 if may_stay_awake && let Some(loss) = self.find_loss().await? {
                     self.requeue(RECHECK_INTERVAL);
                     return self.awake(policy, record, Some(loss)).await;
+                }
+
+                // Admission has refused this, unless the Job has started since.
+                let has_running_pods = !record.is_asleep() || record.spares_pods_without_claims();
+                let must_spare_jobs = policy.is_requested && !policy.interrupts_jobs && has_running_pods;
+                if must_spare_jobs && let Some(work) = self.find(Kind::Pod, describe_running_work).await? {
+                    self.requeue(RECHECK_INTERVAL);
+                    let obstacle = format!("{work} has not finished; to let it fail, pass --interrupt-jobs");
+                    return self.awake(policy, record, Some(obstacle)).await;
                 }
                 Ok(next)
             }
@@ -182,14 +192,17 @@ impl Lifecycle<'_> {
         is_down.then(|| format!("host {host} is unavailable; {fix}"))
     }
 
-    /// Returns whether the host has no Pod of the cluster, and will get none.
+    /// Returns whether the host has none of the Pods that `record` stops, and will get none.
     pub(super) async fn has_stopped(&self, record: &Record) -> Result<bool> {
         let is_active = |pod: &Object| {
+            if !record.stops_pod(Pod(pod).mounts_claim()) {
+                return None;
+            }
             let must_give_up_room = Mark::of(pod) == Some(Mark::Held) && !record.resumes_after_hold();
             ((!is_stopped(pod) || must_give_up_room) && !pod.is_terminating()).then(String::new)
         };
         let is_empty =
-            || self.hosts.syncer(&self.cluster.host).is_some_and(|it| it.has_no_pods(&self.cluster.namespace));
+            || self.hosts.syncer(&self.cluster.host).is_some_and(|it| it.has_stopped(&self.cluster.namespace, record));
         Ok(is_empty() && self.find(Kind::Pod, is_active).await?.is_none() && is_empty())
     }
 

@@ -22,6 +22,7 @@ use tracing::debug;
 
 use super::{VirtualClusters, request_of, webhook_pods};
 use crate::names::Source;
+use crate::views::Pod;
 
 /// The time for which a request waits for its Pods. Clients give up after 30 seconds or more.
 const WAKE_TIMEOUT: Duration = Duration::from_secs(25);
@@ -86,7 +87,11 @@ impl VirtualClusters {
             self.report(tenant, &cluster).await;
             // A transfer can take much longer than a client waits.
             if let Some(hold) = &record.hold {
-                return Err(format!("the cluster runs no Pod until {} has copied its volumes", hold.holder));
+                if record.spares_pods_without_claims() && !self.needs_claim(tenant, needs).await {
+                    break;
+                }
+                let pods = if record.spares_pods_without_claims() { "Pod with a claim" } else { "Pod" };
+                return Err(format!("the cluster runs no {pods} until {} has copied its volumes", hold.holder));
             }
             let is_ready = match record.phase {
                 Phase::Awake => true,
@@ -110,6 +115,13 @@ impl VirtualClusters {
                 self.report(tenant, &cluster).await;
             }
         }
+    }
+
+    /// Returns whether a request is for a Pod that mounts a claim.
+    async fn needs_claim(&self, tenant: &Tenant, needs: NeededPods<'_>) -> bool {
+        let NeededPods::One(namespace, name) = needs else { return false };
+        let pod = self.sources.get(tenant, &Source::new(Kind::Pod, namespace, name)).await;
+        pod.ok().flatten().is_some_and(|pod| Pod(&pod).mounts_claim())
     }
 
     async fn has_started(&self, tenant: &Tenant, needs: NeededPods<'_>) -> bool {

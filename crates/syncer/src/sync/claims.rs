@@ -87,9 +87,9 @@ impl Scope<'_> {
         }
         for volume in self.list(Kind::PersistentVolume, None).await? {
             let user = volume.field("spec.claimRef");
-            if (user.text("namespace"), user.text("name")) == (&source.namespace, &source.name)
-                && claim.as_ref().is_none_or(|claim| claim.uid() != user.text("uid"))
-            {
+            let has_replaced = |claim: &Object| is_bound(claim) && Claim(claim).volume_name() != volume.name();
+            let is_stale = claim.as_ref().is_none_or(|claim| claim.uid() != user.text("uid") || has_replaced(claim));
+            if is_stale && (user.text("namespace"), user.text("name")) == (&source.namespace, &source.name) {
                 self.tenant.delete(Kind::PersistentVolume, &volume, None).await?;
             }
         }
@@ -227,6 +227,14 @@ impl Scope<'_> {
         if !room::counts_against_quota(CLAIM, claim) {
             return self.rewrite(CLAIM, claim, |claim| room::take(CLAIM, claim)).await.map(|()| Next::Change);
         }
+
+        // A move away and back has replaced the volume since the backup. The API server keeps the field immutable.
+        let volume = Claim(copy).volume_name();
+        if is_bound(claim) && is_bound(copy) && Claim(claim).volume_name() != volume {
+            self.rewrite(CLAIM, claim, |claim| claim.set("spec.volumeName", volume)).await?;
+            return Ok(Next::Change);
+        }
+
         let mut claim = claim.clone();
         if Claim(copy).phase() == "Bound" {
             let class_name = Claim(copy).storage_class().unwrap_or_default();

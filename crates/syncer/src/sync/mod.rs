@@ -63,6 +63,7 @@ use allotment_apiserver::shares::{HostShare, HostWork};
 use allotment_controllers::Controllers;
 use allotment_controllers::instance::read_instance;
 use allotment_controllers::runtimes::logical::Tenants;
+use allotment_core::sleep::Record;
 use allotment_fields::Fields as _;
 use allotment_framework::{Env, Next, ObjectKey, Queue, ReconcileError};
 use allotment_machinery::json::Value;
@@ -230,6 +231,15 @@ impl Syncer {
     /// Returns whether the host is known to have no Pod in a namespace.
     pub(crate) fn has_no_pods(&self, namespace: &str) -> bool {
         self.is_listed() && self.cache.texts(Kind::Pod, namespace, 1).is_empty()
+    }
+
+    /// Returns whether the host is known to have none of the Pods that a sleep or a hold stops.
+    pub(crate) fn has_stopped(&self, namespace: &str, record: &Record) -> bool {
+        if !record.spares_pods_without_claims() {
+            return self.has_no_pods(namespace);
+        }
+        let copies = self.cache.list(Kind::Pod, namespace, usize::MAX);
+        self.is_listed() && !copies.iter().any(|copy| crate::translate::mounts::has_other_claims(copy))
     }
 
     /// Returns the StorageClasses that claims can use. The first is the default.

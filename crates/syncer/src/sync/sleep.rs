@@ -15,6 +15,7 @@ use crate::names::{SOURCE_UID, Source};
 use crate::replica::webhook_pods;
 use crate::translate::dns;
 use crate::translate::stop::{Mark, is_stopped, runs_to_completion, stop_pod};
+use crate::views::Pod;
 
 /// The time for which changes of Pods are collected before the provider reconciles all of them.
 const REPORT_DELAY: Duration = Duration::from_millis(50);
@@ -98,7 +99,7 @@ impl Scope<'_> {
     }
 
     fn must_stop(&self, pod: &Object) -> bool {
-        let is_asleep = || self.sleep().is_some_and(|record| record.is_asleep());
+        let is_asleep = || self.sleep().is_some_and(|record| record.stops_pod(Pod(pod).mounts_claim()));
         match Mark::of(pod) {
             _ if pod.is_terminating() => false,
             // The copy may be ending already, so a wake cannot undo the stop.
@@ -113,7 +114,7 @@ impl Scope<'_> {
     /// Lets a stopped Pod without a copy start again, once the cluster is awake and its quotas have room.
     pub(super) async fn resume(&self, source: &Source, pod: &Object) -> Result<Next> {
         self.delete_tokens(source).await?;
-        if self.sleep().is_none_or(|record| record.is_asleep()) {
+        if self.sleep().is_none_or(|record| record.stops_pod(Pod(pod).mounts_claim())) {
             return Ok(Next::Change);
         }
         if !matches!(Mark::of(pod), Some(Mark::Moving | Mark::Held)) {

@@ -70,6 +70,11 @@ pub(crate) fn has_wanted_data(claim: &Value) -> bool {
     !Claim(claim).volume_name().is_empty() && !is_released(claim)
 }
 
+/// Like [`has_wanted_data`], and includes a claim that is between the volumes of two hosts.
+pub(crate) fn has_data(claim: &Object) -> bool {
+    has_wanted_data(claim) || (has_left_a_volume(claim) && !is_released(claim))
+}
+
 /// Ends the deletion of a claim in a snapshot, unless it is released. A copy is how its user gets the data back.
 pub(super) fn cancel(claim: &mut Value) {
     if has_finalizer(claim) {
@@ -84,8 +89,7 @@ fn has_finalizer(claim: &Value) -> bool {
 
 /// Lets a Pod that is about to lose its Node go on protecting its claims.
 pub(super) fn remember_scheduling(pod: &mut Value) {
-    let has_claims = Pod(pod).volumes().any(|it| !it.claim_name().is_empty() || it.ephemeral_claim().is_some());
-    if has_claims && Pod(pod).has_node() {
+    if Pod(pod).mounts_claim() && Pod(pod).has_node() {
         pod.set_entry("metadata.annotations", WAS_SCHEDULED, "true");
     }
 }

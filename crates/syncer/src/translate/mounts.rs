@@ -54,6 +54,11 @@ pub(crate) fn is_mount_claim(claim: &Value) -> bool {
     Metadata(claim).name().starts_with(CLAIM_PREFIX)
 }
 
+/// Returns whether a host Pod mounts the copy of a tenant's claim.
+pub(crate) fn has_other_claims(copy: &Value) -> bool {
+    Pod(copy).volumes().map(Volume::claim_name).any(|name| !name.is_empty() && !name.starts_with(CLAIM_PREFIX))
+}
+
 /// Returns the claims of mounts that a host Pod uses.
 pub(crate) fn claims_of(copy: &Value) -> impl Iterator<Item = &str> {
     Pod(copy).volumes().map(Volume::claim_name).filter(|name| name.starts_with(CLAIM_PREFIX))

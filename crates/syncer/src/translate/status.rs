@@ -8,7 +8,7 @@ use jiff::Timestamp;
 
 use super::environment::HOSTS_NAME;
 use super::pod::{CONTAINER_LISTS, resources};
-use super::{entries, items_mut, list_of, pick};
+use super::{entries, items_mut, list_of, pick, restarts};
 use crate::views::Pod;
 
 pub(super) const STATUS_LISTS: [&str; 3] = ["initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses"];
@@ -78,6 +78,7 @@ pub(crate) fn of_running(pod: &Object, host: &Object, is_current: bool, restore:
             container.set("volumeMounts", list_of(mounts.cloned()));
         }
     }
+    restarts::add_earlier(pod, &mut status);
     status
 }
 

@@ -5,11 +5,11 @@
 use allotment_fields::Fields as _;
 use allotment_machinery::json::Value;
 use allotment_machinery::{json, time};
-use allotment_workloads::{Object, is_finished};
+use allotment_workloads::{Kind, Object, is_finished};
 use jiff::Timestamp;
 
 use super::reset::reset_pod;
-use super::{claim_deletion, images, items_mut, list_of, pick, status};
+use super::{claim_deletion, images, items_mut, list_of, pick, restarts, status};
 
 /// The exit code of a container whose result is not known.
 const KILLED: i64 = 137;
@@ -94,6 +94,17 @@ pub(crate) fn is_stopped(pod: &Value) -> bool {
     }
 }
 
+/// Names the Job or the Pod whose work would fail if this Pod stopped, such as `Job shop/seed`.
+pub(crate) fn describe_running_work(pod: &Object) -> Option<String> {
+    if !runs_to_completion(pod) || is_finished(pod) || is_stopped(pod) || pod.is_terminating() {
+        return None;
+    }
+    Some(match pod.controller().filter(|owner| owner.kind == Kind::Job.name()) {
+        Some(job) => format!("Job {}/{}", pod.namespace(), job.name),
+        None => format!("Pod {}/{}", pod.namespace(), pod.name()),
+    })
+}
+
 /// Takes a Pod one step toward the mark `goal`. `copy` is the last known state of its copy, unless that is gone.
 pub(crate) fn stop_pod(pod: &mut Value, goal: Mark, copy: Option<&Object>, now: Timestamp) {
     if !has_final_phase(pod) && !is_stopped(pod) {
@@ -168,6 +179,9 @@ fn report_disruption(pod: &mut Value, goal: Mark, now: Timestamp) {
 /// Removes what the host has given to a Pod. One that stays on its host keeps the Node that its author has named.
 fn detach(pod: &mut Value, goal: Mark) {
     claim_deletion::remember_scheduling(pod);
+    if !has_final_phase(pod) {
+        restarts::count_stop(pod);
+    }
 
     let is_named = pod.list("metadata.managedFields").iter().any(|it| it.has("fieldsV1.f:spec.f:nodeName"));
     let node = pod.take_field("spec.nodeName");
@@ -190,8 +204,6 @@ fn detach(pod: &mut Value, goal: Mark) {
 
 #[cfg(test)]
 mod tests {
-    use allotment_workloads::Kind;
-
     use super::*;
     use crate::translate::tests::object;
 

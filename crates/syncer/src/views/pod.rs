@@ -75,6 +75,11 @@ impl<'a> Pod<'a> {
         self.0.text("spec.priorityClassName")
     }
 
+    /// Returns whether a tenant's Pod mounts a claim, or the claim of an ephemeral volume.
+    pub(crate) fn mounts_claim(self) -> bool {
+        self.volumes().any(|volume| !volume.claim_name().is_empty() || volume.ephemeral_claim().is_some())
+    }
+
     pub(crate) fn has_node(self) -> bool {
         self.0.has("spec.nodeName")
     }

@@ -102,7 +102,7 @@ impl<'a> Check<'a> {
     fn record_snapshot(&mut self, snapshot: &ClusterSnapshot) {
         let source = snapshot.annotations().get(ClusterSnapshot::SOURCE_UID);
         let tenant = source.and_then(|uid| self.model.storage_tenant(uid));
-        if snapshot.spec.with_volumes
+        if snapshot.spec.has_volumes()
             && let Some(database) = tenant.and_then(|tenant| self.database_of(&tenant))
         {
             self.history.request_snapshot(&snapshot.desired_data_id(), database);

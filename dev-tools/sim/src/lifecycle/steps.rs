@@ -67,6 +67,10 @@ impl<'a> Actors<'a> {
             });
             actors.admin().send(Method::POST, PROJECTS_PATH, project).await.expect("the Project is valid");
         }
+        // A run would otherwise have to simulate a day for each deleted cluster with a volume.
+        let grace = json!({"spec": {"idleGrace": "5m"}});
+        let purpose = format!("/apis/{API_VERSION}/purposes/mcp");
+        actors.admin().send(Method::PATCH, &purpose, grace).await.expect("the Purpose exists");
         sleep(READY_WAIT).await;
         actors.set_locations().await;
         actors.platform.enable_faults(has_faults);

@@ -21,7 +21,7 @@ use tokio::time::sleep;
 
 use crate::platform::SimulatedPlatform;
 use crate::simulation::{converge, has_violations};
-use crate::workload::{api, best_effort, create, delete, delete_cluster_scoped, patch, wipe_status};
+use crate::workload::{api, best_effort, create, delete, delete_cluster_scoped, patch, shoot_metadata, wipe_status};
 
 pub(crate) use invariants::PlacementModel;
 
@@ -148,7 +148,7 @@ async fn perform(client: &Client, action: Action) {
         Action::Create(key, seed) => {
             let spec = json!({"cloudProfileName": "central", "region": "r1", "kubernetes": {"version": "1.30.1"},
                 "provider": {"type": "local"}, "seedName": seed});
-            create::<Shoot>(api(client, &key), json!({"metadata": {"name": key.name}, "spec": spec})).await;
+            create::<Shoot>(api(client, &key), json!({"metadata": shoot_metadata(&key.name), "spec": spec})).await;
         }
         Action::Migrate(key, seed) => {
             let api = api::<Shoot>(client, &key);

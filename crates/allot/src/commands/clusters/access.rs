@@ -47,19 +47,16 @@ pub(super) async fn ensure(scope: &Scope, request: &ClusterRequest, flags: &Acce
 }
 
 /// Returns the creator of a cluster, if that is another user.
-pub(super) async fn other_creator(scope: &Scope, request: &ClusterRequest) -> Option<String> {
-    let creator = request.annotations().get(CREATED_BY)?;
-    let user = whoami(&scope.platform).await.ok()?.username?;
-    if user == *creator {
-        return None;
-    }
-    Some(creator.clone())
+pub(super) async fn other_creator(scope: &Scope, creator: Option<&String>) -> anyhow::Result<Option<String>> {
+    let Some(creator) = creator else { return Ok(None) };
+    let user = whoami(&scope.platform).await?.username;
+    Ok((user.as_ref() != Some(creator)).then(|| creator.clone()))
 }
 
 impl Access {
     /// Reports who created an existing cluster, and whether the user's earlier access to it had ended.
     pub(super) async fn report_history(&self, scope: &Scope, request: &ClusterRequest) {
-        if let Some(creator) = other_creator(scope, request).await {
+        if let Ok(Some(creator)) = other_creator(scope, request.annotations().get(CREATED_BY)).await {
             let mut text = format!("It was created by {creator}.");
             // Without a login, all users of a namespace get the AccessRequest with the cluster's name.
             if Login::of(&scope.platform).is_none() {

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use allotment_api::names::CREATED_BY;
 use allotment_api::nodes::Mount;
 use allotment_api::reasons::LifecycleCondition;
 use allotment_api::requests::{ClusterRequest, ClusterRequestSpec, SleepSettings};
@@ -11,7 +12,7 @@ use allotment_client::access::role_access::Granted;
 use allotment_client::access::roles::Role;
 use allotment_client::calls::scope::Scope;
 use allotment_client::clusters::creation::{
-    check_prefix, ensure_request, is_unfinished, wait_for_volumes, wait_until_ready,
+    check_prefix, ensure_request, is_current, is_unfinished, wait_for_volumes, wait_until_ready,
 };
 use allotment_client::clusters::local_nodes::registry;
 use allotment_client::clusters::{kind_provider, local_nodes, mounts, request_status, simulated_rollouts};
@@ -24,6 +25,7 @@ use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::signal::stop_signal;
 use allotment_views::request::{lifecycle_condition, lifecycle_state};
 use anyhow::{Context as _, anyhow};
+use kube::ResourceExt as _;
 use serde_json::json;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -195,6 +197,7 @@ pub(super) async fn submit(
 ) -> Result<bool, Failure> {
     let spec = request_spec::spec(&flags.spec_args);
     check_prefix(&spec)?;
+    check_own_name(scope, name).await?;
     kind_provider::ensure_provider(scope, &spec).await?;
     simulated_rollouts::ensure_profile(scope, &spec).await?;
 
@@ -216,6 +219,24 @@ pub(super) async fn submit(
         }
     }
     Ok(is_new)
+}
+
+/// Fails if another person's request has the name. A script would otherwise take their cluster for its own, and delete it.
+async fn check_own_name(scope: &Scope, name: &str) -> anyhow::Result<()> {
+    // The submission reports a failure to read the request, with its hints.
+    let Ok(Some(existing)) = scope.get::<ClusterRequest>(name).await else { return Ok(()) };
+    if !is_current(&existing) {
+        return Ok(());
+    }
+
+    let Some(creator) = access::other_creator(scope, existing.annotations().get(CREATED_BY)).await? else {
+        return Ok(());
+    };
+    Err(anyhow!(
+        "cluster {name} exists, and {creator} has created it; choose another name, or run `allot connect cluster {}` to \
+         use theirs",
+        scope.arguments(name)
+    ))
 }
 
 /// Fails early for a directory that the local platform would refuse.

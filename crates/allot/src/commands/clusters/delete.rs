@@ -1,15 +1,19 @@
 //! `allot delete cluster`: deletes a ClusterRequest with its access, its dedicated Cluster and its kubeconfig.
 
+use allotment_api::names::CREATED_BY;
 use allotment_api::requests::ClusterRequest;
 use allotment_client::access::kubeconfig_file;
 use allotment_client::access::merge;
 use allotment_client::calls::errors;
 use allotment_client::calls::scope::Scope;
-use allotment_client::clusters::deletion::{delete, force, skip_idle_grace};
+use allotment_client::clusters::deletion::{delete, end_grace, force, list_deleted, skip_idle_grace};
 use allotment_client::connection::{self, Target};
 use allotment_system::exit::Outcome;
 use allotment_views::request::granted;
+use anyhow::ensure;
+use kube::ResourceExt as _;
 
+use super::access::other_creator;
 use crate::cli::DeleteCluster;
 use crate::commands::hosts::local_host;
 use crate::commands::images;
@@ -22,30 +26,11 @@ pub(crate) async fn run(target: &Target, arguments: DeleteCluster) -> Outcome {
     let mut has_deleted_pods = false;
     for name in &arguments.names {
         match scope.get::<ClusterRequest>(name).await? {
-            Some(mut request) => {
-                if !arguments.yes
-                    && merge::can_prompt()
-                    && let Some(creator) = super::access::other_creator(&scope, &request).await
-                    && !merge::confirm(&[format!(
-                        "{creator} has created cluster {name}. Deleting it destroys its data."
-                    )])?
-                {
-                    return Err(anyhow::anyhow!("cluster {name} was not deleted").into());
-                }
-                if arguments.now {
-                    request = skip_idle_grace(&scope, &request).await?;
-                }
-                if arguments.force {
-                    force(&scope, &request).await?;
-                }
-                let about_images = images::deletion_note(&scope.platform, &request).await;
-                note(&delete(&scope, &request).await?);
-                if let Some(text) = about_images {
-                    note(&text);
-                }
+            Some(request) => {
                 has_deleted_pods |= granted(&request).is_some_and(|granted| granted.runs_pods == Some(true));
+                delete_existing(&scope, request, &arguments).await?;
             }
-            None => note(&format!("warning: {}", scope.describe_missing(name).await)),
+            None => delete_missing(&scope, name, &arguments).await?,
         }
         if let Err(error) = remove_kubeconfigs(&scope, name) {
             note(&format!("warning: cannot remove the kubeconfig of cluster {name}: {}", errors::describe(&error)));
@@ -54,6 +39,54 @@ pub(crate) async fn run(target: &Target, arguments: DeleteCluster) -> Outcome {
     if has_deleted_pods {
         local_host::report_if_idle(&scope).await;
     }
+    Ok(())
+}
+
+async fn delete_existing(scope: &Scope, mut request: ClusterRequest, arguments: &DeleteCluster) -> Outcome {
+    if !arguments.yes {
+        confirm_owner(scope, &request.name_any(), request.annotations().get(CREATED_BY)).await?;
+    }
+    if arguments.now {
+        request = skip_idle_grace(scope, &request).await?;
+    }
+    if arguments.force {
+        force(scope, &request).await?;
+    }
+
+    let about_images = images::deletion_note(&scope.platform, &request).await;
+    note(&delete(scope, &request).await?.to_string());
+    if let Some(text) = about_images {
+        note(&text);
+    }
+    Ok(())
+}
+
+/// With `--now`, ends the grace of the clusters that were deleted under this name.
+async fn delete_missing(scope: &Scope, name: &str, arguments: &DeleteCluster) -> Outcome {
+    let mut in_grace = if arguments.now { list_deleted(scope).await } else { Vec::new() };
+    in_grace.retain(|deleted| deleted.request.name == name && deleted.deadline.is_some());
+    if in_grace.is_empty() {
+        note(&format!("warning: {}", scope.describe_missing(name).await));
+    }
+
+    // An undelete takes the newest one.
+    in_grace.sort();
+    for deleted in in_grace.iter().rev() {
+        if !arguments.yes {
+            confirm_owner(scope, name, deleted.creator.as_ref()).await?;
+        }
+        note(&end_grace(scope, deleted).await?.to_string());
+    }
+    Ok(())
+}
+
+/// Fails unless the cluster is the user's own, or the user confirms its deletion on a terminal.
+async fn confirm_owner(scope: &Scope, name: &str, creator: Option<&String>) -> anyhow::Result<()> {
+    let Some(creator) = other_creator(scope, creator).await? else { return Ok(()) };
+    ensure!(merge::can_prompt(), "{creator} has created cluster {name}; to delete it with its data, pass --yes");
+
+    let question = format!("{creator} has created cluster {name}. Deleting it destroys its data.");
+    ensure!(merge::confirm(&[question])?, "cluster {name} was not deleted");
     Ok(())
 }
 

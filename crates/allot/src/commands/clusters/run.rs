@@ -325,7 +325,7 @@ impl TemporaryCluster {
         let scope = self.scope_for(CLEANUP_TIMEOUT);
         let delete = async {
             if let Some(request) = scope.get::<ClusterRequest>(&self.name).await? {
-                note(&deletion::delete(&scope, &request).await?);
+                note(&deletion::delete(&scope, &request).await?.to_string());
             }
             anyhow::Ok(())
         };

@@ -18,7 +18,11 @@ pub(crate) async fn sleep(target: &Target, arguments: SleepCluster) -> Outcome {
     let after_idle = arguments.after_idle.as_deref();
     let on_visit = arguments.wake_on_visit;
     let changes_settings = after_idle.is_some() || on_visit.is_some();
-    let change = if changes_settings { Change::IdleSleep { after_idle, on_visit } } else { Change::Sleep };
+    let change = if changes_settings {
+        Change::IdleSleep { after_idle, on_visit }
+    } else {
+        Change::Sleep { interrupts_jobs: arguments.interrupt_jobs }
+    };
     run(target, &arguments.cluster, change).await
 }
 

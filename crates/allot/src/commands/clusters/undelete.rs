@@ -1,7 +1,6 @@
 //! `allot undelete cluster`: gives a deleted cluster back, and writes a new kubeconfig for it.
 
 use allotment_api::requests::{AccessRequest, ClusterRequest};
-use allotment_client::access::kubeconfig_file;
 use allotment_client::access::own_access::{Entrance, OwnAccess};
 use allotment_client::access::role_access::RoleAccess;
 use allotment_client::access::roles::Role;
@@ -14,7 +13,7 @@ use jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::api::ListParams;
 
-use super::kubeconfig_output::suggest_next;
+use super::kubeconfig_output;
 use crate::cli::UndeleteCluster;
 use crate::output::note;
 
@@ -24,6 +23,8 @@ pub(crate) async fn run(target: &Target, arguments: UndeleteCluster) -> Outcome 
     let scope = Scope::new(platform, arguments.object.namespace.as_deref(), arguments.timeout);
     let deleted = arguments.object.name.as_str();
     let name = arguments.new_name.as_deref().unwrap_or(deleted);
+    kubeconfig_output::check_file(&arguments.destination, None)?;
+    kubeconfig_output::check_merge(&scope, name, &arguments.destination)?;
     let request = undelete(&scope, name, deleted).await?;
 
     let own = OwnAccess::of(&scope, &request, false);
@@ -38,8 +39,7 @@ pub(crate) async fn run(target: &Target, arguments: UndeleteCluster) -> Outcome 
     };
     let granted = access.ensure_in(&scope, &[]).await?;
     let entrance = Entrance::of(&scope, name, &granted).await?;
-    let path = kubeconfig_file::default_path(&scope, name)?;
-    kubeconfig_file::write(&path, &entrance.kubeconfig(false))?;
+    let path = kubeconfig_output::write(&scope, name, &arguments.destination, &entrance.kubeconfig(false))?;
 
     note(&format!(
         "Undeleted cluster {name} ({}). The tokens that its deletion ended stay invalid.",
@@ -49,7 +49,7 @@ pub(crate) async fn run(target: &Target, arguments: UndeleteCluster) -> Outcome 
     if let Some(deadline) = describe(&request, Timestamp::now()) {
         note(&format!("It expires {deadline}."));
     }
-    suggest_next(Some(&path), &scope.context_name(name), &granted);
+    kubeconfig_output::suggest_next(path.as_deref(), &scope.context_name(name), &granted);
     Ok(())
 }
 

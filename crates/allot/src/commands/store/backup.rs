@@ -9,7 +9,7 @@ use allotment_client::calls::errors;
 use allotment_client::connection::{self, PlatformClient, Target};
 use allotment_framework::client::StreamResponse;
 use allotment_server::transfer::Side;
-use allotment_store::verify_archive;
+use allotment_store::{Keyring, Records, verify_archive};
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::files::NewFile;
 use anyhow::{Context as _, anyhow, bail};
@@ -17,6 +17,7 @@ use http::StatusCode;
 use http_body_util::BodyExt as _;
 
 use super::location;
+use super::missing_volumes::MissingVolumes;
 use crate::cli::Backup;
 use crate::output::note;
 
@@ -34,8 +35,10 @@ pub(crate) async fn run(target: &Target, arguments: Backup) -> Outcome {
     let cannot_write = || format!("cannot write the backup {}", path.display());
     let output = Output::create(&path).with_context(cannot_write)?;
     let mut file = output.as_file();
+    let keyring = encryption.keyring()?;
+    let mut platform = None;
     if is_direct {
-        let keyring = encryption.keyring()?;
+        let keyring = keyring.clone();
         let mut source = location(data_dir, &etcd, &encryption, Side::Source).await?;
         let write =
             async { Ok(source.read().await?.write_backup(keyring, &mut file).await.with_context(cannot_write)?) };
@@ -44,12 +47,14 @@ pub(crate) async fn run(target: &Target, arguments: Backup) -> Outcome {
         written?;
     } else {
         let mut write = |piece: &[u8]| file.write_all(piece).with_context(cannot_write);
-        let downloaded = tokio::time::timeout(DOWNLOAD_TIMEOUT, download(target, &mut write)).await;
+        let platform = platform.insert(connection::discover_strictly(target).await?.connect().await?);
+        let downloaded = tokio::time::timeout(DOWNLOAD_TIMEOUT, download(platform, &mut write)).await;
         downloaded.map_err(|_| anyhow!("the download did not finish within {} s", DOWNLOAD_TIMEOUT.as_secs()))??;
     }
     let size = file.stream_position()?;
     file.rewind()?;
     let is_encrypted = verify_archive(BufReader::new(file)).context("the backup is incomplete")?;
+    let missing = describe_missing_volumes(platform.as_ref(), file, keyring).await?;
     output.publish().with_context(cannot_write)?;
     let name = if is_stdout(&path) { "the backup".into() } else { path.to_string_lossy() };
     let size = size >> 10;
@@ -57,7 +62,28 @@ pub(crate) async fn run(target: &Target, arguments: Backup) -> Outcome {
         true => format!("Wrote {name} ({size} KiB). It is encrypted, so keep the key file: a restore needs it."),
         false => format!("Wrote {name} ({size} KiB). It is not encrypted, and holds all Secrets and private keys."),
     });
+    missing.iter().for_each(|text| note(text));
     Ok(())
+}
+
+/// Asks the platform that has served the backup, because only that has its key. Otherwise reads the backup itself.
+async fn describe_missing_volumes(
+    platform: Option<&PlatformClient>,
+    mut file: &File,
+    keyring: Option<Keyring>,
+) -> anyhow::Result<Option<String>> {
+    if let Some(platform) = platform {
+        return Ok(match MissingVolumes::of_platform(platform).await {
+            Ok(missing) => missing.describe(),
+            Err(_) => Some("The backup lacks the data in all volumes, whose clusters could not be listed.".to_owned()),
+        });
+    }
+
+    let mut missing = MissingVolumes::default();
+    file.rewind()?;
+    let records = Records::from_archive(file.try_clone()?, keyring);
+    records.scan(|_| false, &mut |tenant, entry| missing.observe(tenant, entry)).await?;
+    Ok(missing.describe())
 }
 
 fn is_stdout(path: &Path) -> bool {
@@ -101,8 +127,7 @@ impl Output {
 }
 
 /// Passes the backup to `write` as it arrives.
-async fn download(target: &Target, write: &mut dyn FnMut(&[u8]) -> anyhow::Result<()>) -> anyhow::Result<()> {
-    let platform: PlatformClient = connection::discover_strictly(target).await?.connect().await?;
+async fn download(platform: &PlatformClient, write: &mut dyn FnMut(&[u8]) -> anyhow::Result<()>) -> anyhow::Result<()> {
     let request = http::Request::get("/backup").extension(StreamResponse).body(Vec::new().into())?;
     let failed = |cause: &str| anyhow!("cannot get a backup from {}: {cause}", platform.server);
     let response = platform.client.send(request).await.map_err(|error| failed(&errors::explain(&error)))?;

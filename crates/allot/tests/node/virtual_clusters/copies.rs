@@ -36,7 +36,7 @@ fn copy_runs_the_workloads_with_new_addresses_and_empty_volumes() {
     base.run(&format!("create ingress web --rule={name}/*=web:80"));
 
     base.wait_for("get pod once -o jsonpath={.status.phase}", "Succeeded");
-    platform.allot("create snapshot golden --cluster base");
+    platform.allot("create snapshot golden --cluster base --without-volumes");
     let copy = Kubectl::connect(&platform.allot("create cluster copy --from golden --static --write-kubeconfig -"));
     assert_eq!(copy.run("get pods -l app=web -o jsonpath={..phase}"), "Running", "a copy waits for its webhook");
     reach_web(&copy);

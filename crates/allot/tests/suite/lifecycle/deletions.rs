@@ -1,8 +1,8 @@
 //! The grace of a deleted cluster, undeleting it, and the deletion of its team.
 
-use allotment_api::names::API_VERSION;
+use allotment_api::names::{API_VERSION, FORCE_DELETE};
 use allotment_core::loaded_images::LOADED_IMAGES;
-use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret, ServiceAccount};
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, ServiceAccount};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt as _};
 use serde_json::{Value, json};
@@ -38,9 +38,10 @@ async fn read_token(cluster: &Client) -> Value {
     User(cluster.clone()).wait_for(&builtin("Secret", "default/ci"), has_token).await["data"]["token"].take()
 }
 
-/// Deletes the team as kubectl does, and creates another with its name.
+/// Forces the deletion of the team, and creates another with its name.
 async fn replace_team(fixture: &Fixture, admin: &User) {
     let project = manifest("Project", "shop", json!({}));
+    admin.can(Verb::Merge(json!({"metadata": {"annotations": {FORCE_DELETE: "true"}}})), &project).await;
     admin.can(Verb::Delete, &project).await;
     admin.wait_for(&project, Value::is_null).await;
     admin.wait_for(&builtin("Namespace", "garden-shop"), Value::is_null).await;
@@ -59,11 +60,12 @@ async fn deleted_cluster_stops_at_once_and_comes_back_with_its_volume() {
     spec["serviceAccountName"] = json!("ci");
     run_pod(&before, "operator", spec, "Running").await;
 
-    fixture.operate("delete cluster dev -n garden-shop", "gives it back with its volumes");
+    fixture.operate("delete cluster dev -n garden-shop --yes", "erases its data in 24h");
     until("the Pods have stopped", async || host.pods().await.is_empty()).await;
     fixture = fixture.crash().await;
     let jane = fixture.person("jane");
     jane.sees("explain cluster dev", "`allot undelete cluster dev").await;
+    jane.can("get clusters", "in 24h, at ");
     let namesake = jane.cluster("dev --pods").await;
     assert_eq!(code(Api::<Pod>::default_namespaced(namesake).get("db-0").await), 404);
 
@@ -82,6 +84,58 @@ async fn deleted_cluster_stops_at_once_and_comes_back_with_its_volume() {
     jane.can("delete cluster old --now", "");
     jane.cannot("undelete cluster old", "no deleted cluster old");
     until("the volume is gone", async || host.volumes().await.is_empty()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn administrator_gets_the_grace_and_an_undelete_restores_the_settings() {
+    kube_apiserver_in_soak!();
+    let fixture = Fixture::new().await;
+    let admin = admin(&fixture).await;
+    fixture.operate("create cluster notes", "Created");
+    fixture.operate("delete cluster notes", "Until then, `allot undelete cluster notes` gives it back");
+    fixture.operate("undelete cluster notes --write-kubeconfig notes", "Undeleted");
+    assert!(fixture.env.path().join("notes").exists());
+    fixture.operate("delete cluster notes", "Deleted cluster notes");
+    fixture.operate("delete cluster notes --now", "Deleted the data of cluster notes");
+    fixture.operate_until("undelete cluster notes", 1, "no deleted cluster notes").await;
+
+    let _host = Host::add(&fixture, "lab").await;
+    let jane = fixture.member("jane", "--team shop");
+    jane.can("create cluster dev --pods", "Created");
+    let settings = json!({"quota": {"pods": "3"}, "sleep": {"afterIdle": "2h"}});
+    let patch = json!({"metadata": {"labels": {"cost-center": "42"}}, "spec": settings});
+    let before = admin.can(Verb::Merge(patch), &request("dev")).await;
+    let deleted = jane.can("delete cluster dev", "Its Pods stop now");
+    assert!(!deleted.contains("24h"), "it has no volume: {deleted}");
+
+    // A member could not have set that quota.
+    jane.can("undelete cluster dev", "Undeleted");
+    let mut after = admin.can(Verb::Get, &request("dev")).await;
+    after["spec"].as_object_mut().expect("a spec").remove("undelete");
+    assert_eq!((&after["spec"], &after["metadata"]["labels"]), (&before["spec"], &before["metadata"]["labels"]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deleted_cluster_is_named_where_it_is_in_the_way_and_a_member_ends_its_grace() {
+    kube_apiserver_in_soak!();
+    let fixture = Fixture::new().await;
+    let host = Host::add(&fixture, "lab").await;
+    fixture.operate("quota team shop --storage 1Gi", "storage=1Gi");
+    let jane = fixture.member("jane", "--team shop");
+    run_database(&jane.cluster("dev --pods").await).await;
+    jane.can("delete cluster dev", "erases its data in 24h");
+    fixture.operate_until("delete team shop", 1, "the volumes of dev (Cluster garden-shop/").await;
+
+    let claims = Api::<PersistentVolumeClaim>::default_namespaced(jane.cluster("next --pods").await);
+    let spec = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}});
+    let claim = serde_json::from_value(json!({"metadata": {"name": "data"}, "spec": spec})).expect("a claim");
+    let refusal = claims.create(&Default::default(), &claim).await.expect_err("the quota is full").to_string();
+    assert!(refusal.contains("deleted clusters count until their grace ends: dev (until "), "{refusal}");
+
+    jane.can("delete cluster dev --now", "cluster dev");
+    until("the volume is gone", async || host.volumes().await.is_empty()).await;
+    assert_eq!(host.count_starts("db").await, 1, "the end of the grace has started a Pod");
+    until("the claim fits", async || claims.create(&Default::default(), &claim).await.is_ok()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

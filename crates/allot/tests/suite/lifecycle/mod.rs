@@ -9,6 +9,7 @@ mod files;
 pub(crate) mod host;
 mod images;
 mod locations;
+mod losses;
 mod maintenance;
 mod moves;
 mod quotas;

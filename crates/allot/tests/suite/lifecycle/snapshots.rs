@@ -4,6 +4,7 @@ use std::process::Stdio;
 
 use allotment_api::names::API_VERSION;
 use allotment_core::snapshots::volumes::DATA_INDEX;
+use k8s_openapi::api::admissionregistration::v1::{ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding};
 use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Pod};
 use kube::api::DeleteParams;
 use kube::{Api, ResourceExt as _};
@@ -12,7 +13,7 @@ use serde_json::{Value, json};
 use super::host::Host;
 use super::{admin, pod_spec, request, run_database, run_pod, values, wait_for_phase};
 use crate::garden::{User, Verb, binding};
-use crate::harness::{allot, client, kube_apiserver_in_soak, signal, until};
+use crate::harness::{allot, client, create, kube_apiserver_in_soak, signal, until};
 use crate::teams::Fixture;
 
 const TAKE: &str = "create snapshot golden --cluster dev --with-volumes";
@@ -49,7 +50,10 @@ async fn data_survives_a_crash_and_outlives_its_source() {
     volume.write("rows", "seeded");
     volume.write("large", vec![7; 1 << 20]);
     run_pod(&dev, "done", pod_spec("finishes", "Never"), "Succeeded").await;
-    run_pod(&dev, "busy", pod_spec("once", "Never"), "Running").await;
+    let mut with_claim = pod_spec("once", "Never");
+    with_claim["volumes"] = json!([{"name": "data", "persistentVolumeClaim": {"claimName": "data-db-0"}}]);
+    run_pod(&dev, "busy", with_claim, "Running").await;
+    run_pod(&dev, "bystander", pod_spec("bystander", "Never"), "Running").await;
 
     jane.can("create cluster plain", "Created");
     jane.cannot("create snapshot golden --cluster plain --with-volumes", "is a logical cluster");
@@ -77,6 +81,11 @@ async fn data_survives_a_crash_and_outlives_its_source() {
     assert_eq!(content["volumes"], volumes);
     assert_eq!(wait_for_phase(&dev, "db-0", "Running").await.uid(), database.uid());
     wait_for_phase(&dev, "busy", "Failed").await;
+    wait_for_phase(&dev, "bystander", "Running").await;
+    Api::<Pod>::default_namespaced(dev.clone())
+        .delete("bystander", &DeleteParams::default())
+        .await
+        .expect("a deletion");
 
     fixture.operate("quota team shop --pods 9", "pods=9");
     let jane = fixture.person("jane");
@@ -99,6 +108,46 @@ async fn data_survives_a_crash_and_outlives_its_source() {
     jane.can("delete snapshot golden", "This deletes the volume data of snapshot golden");
     wait_for_versions(&host, 0).await;
     fixture.operate_until("delete host lab", 0, "Removed host lab").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root and the transfer image"]
+async fn host_that_runs_no_transfer_pod_refuses_before_a_pod_stops() {
+    kube_apiserver_in_soak!();
+    let fixture = Fixture::new().await;
+    let host = Host::with_volumes(&fixture, "lab").await;
+    let jane = fixture.member("jane", "--team shop");
+    let dev = jane.cluster("dev --pods").await;
+    run_database(&dev).await;
+    let _other = Host::with_volumes(&fixture, "other").await;
+
+    fixture.operate("create host other --transfer-image debian:missing", "is ready");
+    jane.sees("move cluster dev --to other", "host other cannot pull the image debian:missing").await;
+
+    // OpenShift's default has the same effect.
+    let rule = json!({"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]});
+    let expression = "object.spec.containers.all(c, c.?securityContext.?runAsUser.orValue(1) != 0)";
+    let spec = json!({"matchConstraints": {"resourceRules": [rule]},
+        "validations": [{"expression": expression, "message": "runAsUser must not be 0"}]});
+    let policies = Api::<ValidatingAdmissionPolicy>::all(host.client.clone());
+    create(&policies, json!({"metadata": {"name": "no-root"}, "spec": spec})).await;
+    let bindings = Api::<ValidatingAdmissionPolicyBinding>::all(host.client.clone());
+    let spec = json!({"policyName": "no-root", "validationActions": ["Deny"]});
+    create(&bindings, json!({"metadata": {"name": "no-root"}, "spec": spec})).await;
+    jane.is_denied(TAKE, "runAsUser must not be 0");
+    assert_eq!(host.count_starts("db").await, 1, "a refusal has stopped the Pod");
+    assert_eq!(host.pods().await, ["db"]);
+
+    bindings.delete("no-root", &DeleteParams::default()).await.expect("a deletion");
+    let stall = host.storage().stall_after(STALL_BYTES);
+    host.volume(&dev, "data-db-0").await.write("large", vec![7; 1 << 20]);
+    jane.cannot(&format!("{TAKE} --timeout 1s"), "To cancel it");
+    stall.reached().await;
+    let annotations = values::<Pod>(&host.client, "/metadata/annotations").await;
+    let is_protected = |it: &&Value| {
+        it["cluster-autoscaler.kubernetes.io/safe-to-evict"] == "false" && it["karpenter.sh/do-not-disrupt"] == "true"
+    };
+    assert!(annotations.iter().filter(is_protected).count() >= 2, "{annotations:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -56,7 +56,8 @@ impl Setup {
 /// Counts a host's namespaces with the claims of clusters and snapshots.
 async fn count_namespaces(host: &Host) -> usize {
     let names = values::<Namespace>(&host.client, "/metadata/name").await;
-    let is_hosts_own = |name: &str| name.starts_with("allot-v-probe-") || name.starts_with("allot-v-holder-");
+    let is_hosts_own =
+        |name: &str| ["probe", "holder", "trial"].iter().any(|it| name.starts_with(&format!("allot-v-{it}-")));
     let is_wanted = |name: &&str| name.starts_with("allot-v-") && !is_hosts_own(name);
     names.iter().filter_map(Value::as_str).filter(is_wanted).count()
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 
+use allotment_api::catalog::DELETION_CONFIRMATION;
 use allotment_api::catalog::Shoot;
 use allotment_api::gardener::{GardenKubeconfigRef, GardenerConfigSpec};
 use allotment_api::names::CLUSTER_UID;
@@ -20,8 +21,6 @@ use super::FIELD_MANAGER;
 use crate::contract::records::CLUSTER;
 use crate::providers::{KubeconfigSecret, RemoteClient};
 
-/// Gardener rejects the deletion of a Shoot unless this annotation is `true`.
-const DELETION_CONFIRMATION: &str = "confirmation.gardener.cloud/deletion";
 const CREDENTIAL_LIFETIME_SECS: i64 = 3600;
 
 /// A project namespace in a garden.

@@ -1,9 +1,11 @@
 //! The reason, message and findings of a request that gets no Cluster.
 
 use allotment_api::reasons::{ApiGroupReason, FindingReason, LifecycleReason, RequestReason};
+use allotment_api::requests::Cluster;
 
 use super::Search;
 use crate::api_groups::placement_obstacle;
+use crate::requests::DeletedCluster;
 use crate::requests::findings::{Audience, Findings};
 use crate::requests::index::RequestIndex;
 
@@ -68,6 +70,12 @@ impl RequestIndex {
         Some(refusal.with_code(code))
     }
 
+    /// Ends the message about a limit with the namespace's deleted clusters that count toward it.
+    fn describe_deleted_holders(&self, namespace: &str, counts: impl Fn(&Cluster) -> bool) -> String {
+        let described = DeletedCluster::describe_all(&self.deleted_clusters(namespace, counts));
+        described.map(|text| format!("; {text}")).unwrap_or_default()
+    }
+
     pub(super) fn refusal(&self, obstacle: Obstacle, search: &Search<'_>, audience: Audience<'_>) -> Refusal {
         if let Some(refusal) = self.api_group_refusal(search) {
             return refusal;
@@ -92,7 +100,8 @@ impl RequestIndex {
                     let message = format!(
                         "no existing Cluster can accept the request, and Purpose {purpose:?} has reached its \
                          maxClusters limit (current count: {count}); wait for capacity or ask an operator to raise \
-                         the limit"
+                         the limit{}",
+                        self.describe_deleted_holders(from, |cluster| cluster.spec.purposes.contains(&purpose))
                     );
                     (message, Vec::new())
                 });
@@ -109,9 +118,15 @@ impl RequestIndex {
                     } else {
                         "every matching profile has reached its maxClusters limit; waiting for a Cluster to be deleted"
                     };
+                    let is_on_full_profile = |cluster: &Cluster| {
+                        let own = &cluster.spec.cluster_provider_ref;
+                        let mut full = self.full_profiles(requirements, from);
+                        full.any(|(provider, profile)| *provider == own.name && *profile == own.profile)
+                    };
+                    let deleted = self.describe_deleted_holders(from, is_on_full_profile);
                     (
                         RequestReason::MaxClustersReached,
-                        format!("no existing Cluster can accept the request, and {cause}"),
+                        format!("no existing Cluster can accept the request, and {cause}{deleted}"),
                     )
                 } else {
                     self.closest_mismatch(requirements, from)

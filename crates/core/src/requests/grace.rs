@@ -1,0 +1,126 @@
+//! Decides how long a deleted cluster can be brought back (docs/adr/requests.md#undelete).
+
+use std::fmt;
+
+use allotment_api::hosts::{FINALIZER as VIRTUAL_FINALIZER, HAS_VOLUMES};
+use allotment_api::names::IDLE_SINCE;
+use allotment_api::requests::{Cluster, DeletionPolicy};
+use allotment_machinery::duration::Duration;
+use allotment_machinery::text::join_truncated;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
+
+use super::aggregate::DEFAULT_IDLE_GRACE;
+use super::survival::is_retained;
+use super::undelete::{Release, can_be_undeleted};
+use crate::metadata::{annotation, has_finalizer};
+use crate::write::ObjectKey;
+
+/// The default grace of a cluster with volumes. Five minutes would be too short to notice the loss of a database.
+pub const VOLUME_GRACE: SignedDuration = SignedDuration::from_hours(24);
+/// Replaces an `idleGrace` that does not parse.
+const FALLBACK_GRACE: SignedDuration = SignedDuration::from_mins(5);
+/// The most deleted clusters that a message names.
+const MAX_NAMES: usize = 10;
+
+/// A cluster whose request is deleted, and which an undelete can bring back.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct DeletedCluster {
+    /// The deleted request.
+    pub request: ObjectKey,
+    pub deleted_at: Timestamp,
+    /// When the platform deletes the data. It is unset for a retained cluster.
+    pub deadline: Option<Timestamp>,
+    pub cluster: ObjectKey,
+    pub creator: Option<String>,
+}
+
+impl DeletedCluster {
+    pub fn of(cluster: &Cluster) -> Option<Self> {
+        let release = Release::of(cluster).filter(|_| can_be_undeleted(cluster))?;
+        let [tenant] = &cluster.spec.tenants[..] else { return None };
+
+        let is_kept = is_retained(cluster) || cluster.spec.deletion_policy != Some(DeletionPolicy::WhenIdle);
+        let idle_since = annotation(&cluster.metadata, IDLE_SINCE).and_then(|text| text.parse().ok());
+        let deadline = end_of_grace(cluster, idle_since.unwrap_or(release.deleted_at));
+        Some(DeletedCluster {
+            request: ObjectKey::new(&tenant.namespace, &tenant.name),
+            deleted_at: release.deleted_at,
+            deadline: (!is_kept).then_some(deadline),
+            cluster: ObjectKey::of(&cluster.metadata),
+            creator: release.creator,
+        })
+    }
+
+    /// Names the deleted clusters that fill a quota or a limit, and says how to free their room.
+    pub fn describe_all(deleted: &[DeletedCluster]) -> Option<String> {
+        let namespace = &deleted.first()?.request.namespace;
+        Some(format!(
+            "deleted clusters count until their grace ends: {}; to end one now, run `allot delete cluster NAME -n \
+             {namespace} --now`",
+            join_truncated(deleted, MAX_NAMES)
+        ))
+    }
+}
+
+impl fmt::Display for DeletedCluster {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.deadline {
+            Some(deadline) => write!(formatter, "{} (until {deadline})", self.request.name),
+            None => write!(formatter, "{} (retained)", self.request.name),
+        }
+    }
+}
+
+/// Returns when the platform deletes a Cluster that has been idle since this time.
+pub fn end_of_grace(cluster: &Cluster, idle_since: Timestamp) -> Timestamp {
+    idle_since.saturating_add(grace(cluster)).unwrap_or(Timestamp::MAX)
+}
+
+/// Returns whether the provider has yet to say if a deleted virtual cluster has volumes.
+pub fn awaits_volume_report(cluster: &Cluster) -> bool {
+    let is_virtual = has_finalizer(&cluster.metadata, VIRTUAL_FINALIZER);
+    is_virtual && can_be_undeleted(cluster) && annotation(&cluster.metadata, HAS_VOLUMES).is_none()
+}
+
+fn grace(cluster: &Cluster) -> SignedDuration {
+    let text = cluster.spec.idle_grace.as_deref().unwrap_or(DEFAULT_IDLE_GRACE);
+
+    // A Purpose can get its own grace after the deletion. Volumes count as present until the provider has looked.
+    let is_default = text == DEFAULT_IDLE_GRACE && Release::of(cluster).is_some_and(|it| it.extends_for_volumes);
+    let may_have_volumes = annotation(&cluster.metadata, HAS_VOLUMES) != Some("false");
+    if is_default && may_have_volumes {
+        return VOLUME_GRACE;
+    }
+    text.parse::<Duration>().map_or(FALLBACK_GRACE, |grace| SignedDuration::from_nanos(grace.as_nanos().max(0)))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::super::undelete::DELETED_REQUEST;
+    use super::*;
+
+    #[test]
+    fn only_volumes_extend_only_the_default_grace() {
+        for (idle_grace, extends, has_volumes, minutes) in [
+            ("5m", true, Some("true"), 1440),
+            ("5m", true, None, 1440),
+            ("5m", true, Some("false"), 5),
+            ("5m", false, Some("true"), 5),
+            ("1m", true, Some("true"), 1),
+        ] {
+            let start = Timestamp::UNIX_EPOCH;
+            let release = json!({"owner": {}, "deletedAt": start, "firstCreated": start, "spec": {},
+                "extendsForVolumes": extends});
+            let mut cluster = Cluster::new("dev", Default::default());
+            cluster.spec.idle_grace = Some(idle_grace.to_owned());
+            let annotations = cluster.metadata.annotations.get_or_insert_default();
+            annotations.insert(DELETED_REQUEST.to_owned(), release.to_string());
+            annotations.extend(has_volumes.map(|report| (HAS_VOLUMES.to_owned(), report.to_owned())));
+
+            let grace = end_of_grace(&cluster, start).duration_since(start);
+            assert_eq!(grace.as_mins(), minutes, "{idle_grace}, {extends}, {has_volumes:?}");
+        }
+    }
+}
