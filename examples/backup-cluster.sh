@@ -1,6 +1,6 @@
 #!/bin/sh
 # Writes a virtual cluster and the data of its volumes to a new file in DIR, and keeps the newest KEEP files.
-# The cluster's Pods stop while the snapshot is taken, but not during the export.
+# The Pods that mount a claim stop while the snapshot is taken, but not during the export.
 #
 # Usage: backup-cluster.sh NAMESPACE CLUSTER DIR [KEEP]
 set -eu
