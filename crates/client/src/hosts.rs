@@ -16,7 +16,7 @@ use allotment_api::names::{FORCE_DELETE, PLANES_NAMESPACE, SPARE};
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestSpec, DeletionPolicy, ObjectRef, Tenant};
 use allotment_controllers::providers::host_role;
 use allotment_core::lifetimes::deadline;
-use allotment_core::requests::{Object, RequestIndex};
+use allotment_core::requests::{DeletedCluster, Object, RequestIndex};
 use allotment_core::write::ObjectKey;
 use allotment_views::host::{self, HostDetails, HostSummary, HostUsage};
 use allotment_views::host_features;
@@ -197,8 +197,9 @@ async fn describe_clusters(platform: &PlatformClient, host: &HostConfig) -> anyh
     }
     let describe = |key: &ObjectKey| {
         let cluster = index.cluster(key)?;
-        let command = match cluster.spec.tenants.iter().find(|tenant| !tenant.released) {
-            Some(tenant) => format!("allot delete cluster {} -n {}", tenant.name, tenant.namespace),
+        let is_in_grace = DeletedCluster::of(cluster).is_some_and(|deleted| deleted.deadline.is_some());
+        let command = match cluster.spec.tenants.iter().find(|tenant| is_in_grace || !tenant.released) {
+            Some(tenant) => format!("allot delete cluster {} -n {} --now", tenant.name, tenant.namespace),
             None if cluster.annotations().contains_key(SPARE) => {
                 format!("a spare; set spec.warm to 0 in Purpose {}", cluster.spec.purposes.join(", "))
             }

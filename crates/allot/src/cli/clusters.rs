@@ -237,7 +237,7 @@ pub(crate) struct DeleteCluster {
     /// Namespace of the clusters [default: from the kubeconfig context]
     #[arg(short, long, value_name = "NAMESPACE", value_parser = namespace)]
     pub(crate) namespace: Option<String>,
-    /// As an administrator, destroy the data of the clusters that run on it, and do not wait for an unavailable host
+    /// As an administrator, skip the grace, destroy the data of the clusters on it, and wait for no unavailable host
     #[arg(long)]
     pub(crate) force: bool,
     /// Delete a dedicated cluster without its grace, or end the grace of a deleted one, to free its quota at once

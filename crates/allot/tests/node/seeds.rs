@@ -60,6 +60,7 @@ fn shoot_runs_in_pods_on_its_seed() {
         connect(&garden, Some(&node)).wait_for("get configmap kept -o jsonpath={..annotations.via}", "vault");
     }
 
+    garden.run("annotate shoot pods confirmation.gardener.cloud/deletion=true");
     garden.run("delete shoot pods --wait=false");
     garden.wait_for("get shoots -o name", "");
     assert_eq!(node.run("get ncp,statefulsets,pvc -o name"), "");

@@ -37,13 +37,13 @@ fn large() -> Value {
 }
 
 fn shoot(name: &str, profile: Value) -> Value {
-    object(
+    crate::garden::deletable(object(
         "Shoot",
         name,
         json!({"cloudProfile": profile, "region": "here", "kubernetes": {"version": "1.30.1"},
         "provider": {"type": "local", "workers": [
             {"name": "w", "machine": {"type": "large", "image": {"name": "linux", "version": "1.0.0"}}}]}}),
-    )
+    ))
 }
 
 /// Binds a user to a ClusterRole in namespace `team`.

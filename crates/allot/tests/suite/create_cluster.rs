@@ -83,7 +83,7 @@ async fn administrator_creates_changes_and_deletes_clusters() {
     check("create cluster dev --ttl 7h", 1, "pass --role");
 
     check_as(&env, &env.path().join("mistyped"), "delete cluster dev", 1, "unset it to use the local platform");
-    check("delete cluster dev", 0, "Deleted cluster dev");
+    check("delete cluster dev --now", 0, "Deleted cluster dev");
     assert!(!can_list(&dev).await.contains(&200));
     assert!(Api::<Cluster>::all(admin).list(&ListParams::default()).await.expect("a list").items.is_empty());
     check("delete cluster dev", 0, "does not exist");
@@ -181,7 +181,7 @@ async fn requester_shares_a_renewing_kubeconfig() {
     check("admin", "share cluster dev --with alice --revoke", 0, "Revoked");
     assert_eq!(can_list(&alice).await, [401; 3]);
     plugin(1, "was revoked");
-    check("edit", "delete cluster dev shop", 0, "idle for 5m. Until then, it remains");
+    check("edit", "delete cluster dev shop", 0, "The platform erases its data in 5m");
 }
 
 #[tokio::test]

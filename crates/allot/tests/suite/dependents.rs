@@ -148,7 +148,7 @@ async fn only_an_administrator_can_force_a_deletion_beneath_a_host() {
         namespaces.contains("team/").then_some(()).ok_or("the new host has no namespace for the cluster")
     };
     eventually(is_synced).await;
-    check(&env, "delete cluster dev -n team --timeout 1m", 0, "Deleted cluster dev");
+    check(&env, "delete cluster dev -n team --now --timeout 1m", 0, "Deleted cluster dev");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -211,7 +211,7 @@ async fn control_plane_of_a_host_outlasts_its_lifetime() {
         admin.cannot(Delete, object, &[IN_USE]).await;
     }
     assert_eq!(admin.can(Get, &cluster).await["metadata"]["deletionTimestamp"], Value::Null);
-    check(&env, "delete cluster dev -n team --timeout 1m", 0, "Deleted cluster dev");
+    check(&env, "delete cluster dev -n team --now --timeout 1m", 0, "Deleted cluster dev");
     admin.wait_for(&cluster, Value::is_null).await;
 }
 
@@ -241,7 +241,7 @@ async fn finalizers_hold_the_deletions_that_bypassed_admission() {
         let kubeconfig = check(&env, CREATE_DEV, 0, "");
         assert_eq!(code(Api::<Namespace>::all(client_from(&kubeconfig).await).get("default").await), 200);
         // This waits until the host has accepted the deletion of the cluster's namespace.
-        check(&env, "delete cluster dev -n team --timeout 1m", 0, "Deleted cluster dev");
+        check(&env, "delete cluster dev -n team --now --timeout 1m", 0, "Deleted cluster dev");
         for object in [&host, &cluster, &backing] {
             admin.wait_for(object, Value::is_null).await;
         }

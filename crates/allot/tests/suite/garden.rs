@@ -181,8 +181,12 @@ pub(crate) fn binding(key: &str, taint_seed: bool, labels: Value) -> Value {
 pub(crate) fn shoot(key: &str, region: &str) -> Value {
     let spec = json!({"cloudProfile": {"name": "central"}, "region": region, "provider": {"type": "example"},
         "kubernetes": {"version": "1.36.2"}});
-    let mut shoot = manifest("Shoot", key, spec);
-    shoot["metadata"]["annotations"] = json!({allotment_api::catalog::DELETION_CONFIRMATION: "true"});
+    deletable(manifest("Shoot", key, spec))
+}
+
+/// Confirms the deletion of a Shoot beforehand.
+pub(crate) fn deletable(mut shoot: Value) -> Value {
+    shoot["metadata"]["annotations"][allotment_api::catalog::DELETION_CONFIRMATION] = json!("true");
     shoot
 }
 

@@ -35,10 +35,12 @@ fn central(name: &str) -> Value {
 }
 
 fn shoot(name: &str, kind: &str, profile: &str, image: &str, version: &str) -> Value {
-    json!({"metadata": {"name": name}, "spec": {"cloudProfile": {"kind": kind, "name": profile}, "region": "r1",
+    crate::garden::deletable(
+        json!({"metadata": {"name": name}, "spec": {"cloudProfile": {"kind": kind, "name": profile}, "region": "r1",
         "kubernetes": {"version": "1.30.1"}, "provider": {"type": "local", "workers": [{"name": "w",
             "machine": {"type": "small", "image": {"name": image, "version": version}}, "volume": {"type": "disk", "size": "20Gi"},
-            "minimum": 1, "maximum": 1, "zones": ["a"]}]}}})
+            "minimum": 1, "maximum": 1, "zones": ["a"]}]}}}),
+    )
 }
 
 struct Fixture {

@@ -177,7 +177,9 @@ async fn undecodable_objects_do_not_affect_others() {
         .await
         .expect("the write succeeds");
     wait_for(&stored, "odd", |profile| has_condition(conditions(profile), "Rendered", "AllGood", "")).await;
-    let deleted = dynamic_api::<Shoot>(&admin, "two").delete("odd", &DeleteParams::default()).await;
-    deleted.expect("the write succeeds");
+    let shoots = dynamic_api::<Shoot>(&admin, "two");
+    let confirm = Patch::Merge(crate::garden::deletable(json!({})));
+    shoots.patch("odd", &PatchParams::default(), &confirm).await.expect("an invalid Shoot accepts the confirmation");
+    shoots.delete("odd", &DeleteParams::default()).await.expect("the write succeeds");
     wait_for_deletion(&cloud_profiles, "central").await;
 }

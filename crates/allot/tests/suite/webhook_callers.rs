@@ -220,8 +220,10 @@ fn profile(versions: &[&str]) -> Value {
 }
 
 fn shoot(name: &str, version: &str) -> Value {
-    json!({"metadata": {"name": name}, "spec": {"cloudProfileName": "central", "region": "here",
-        "kubernetes": {"version": version}, "provider": {"type": "local"}}})
+    crate::garden::deletable(
+        json!({"metadata": {"name": name}, "spec": {"cloudProfileName": "central", "region": "here",
+        "kubernetes": {"version": version}, "provider": {"type": "local"}}}),
+    )
 }
 
 /// Waits until the leader has signed the objects that are older than the key. All objects then need a signature.

@@ -33,7 +33,7 @@ string_enums! {
         Idle,
         /// The Pods are starting again.
         Waking,
-        /// The cluster is idle, but the object in the message keeps it awake.
+        /// The cluster is idle or was asked to sleep, but the object in the message keeps it awake.
         KeptAwake,
         /// Only a virtual cluster can sleep. Remove `spec.sleep`.
         SleepNotSupported,
@@ -49,7 +49,7 @@ string_enums! {
         StateDamaged,
         /// Denied: the cluster in `spec.undelete` is gone, or today's rules do not permit it. The message says which.
         NotUndeletable,
-        /// The cluster's Pods stay stopped while a snapshot or a move reads its volumes. They then start again.
+        /// Pods stay stopped while a snapshot or a move reads the cluster's volumes. They then start again.
         HeldForTransfer,
         /// The content of the claims is being copied. The message has the progress.
         CopyingVolumes,

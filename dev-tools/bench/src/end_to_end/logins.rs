@@ -61,7 +61,7 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
             }
         }
         let figures = measure(kubeconfig).await?;
-        allot(&format!("delete cluster test -n garden-shop {operator}")).map(|_| figures)
+        allot(&format!("delete cluster test -n garden-shop --now --yes {operator}")).map(|_| figures)
     })
     .await?;
     for (index, name) in ["Creates", "GETs"].into_iter().enumerate() {

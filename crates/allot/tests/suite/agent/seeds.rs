@@ -23,7 +23,7 @@ async fn shoot_outlasts_an_outage_of_its_seed() {
     let (_server, seed_server) = tokio::join!(Server::start(&env), Server::start(&seed_env));
     let garden = Garden::create(&env).await;
     add_remote_seed(&garden, &std::fs::read_to_string(seed_env.kubeconfig()).expect("a kubeconfig")).await;
-    let (shoots, mut shoot) = (garden.shoots("blog"), example("shoot").remove(0));
+    let (shoots, mut shoot) = (garden.shoots("blog"), crate::garden::deletable(example("shoot").remove(0)));
     shoot["spec"]["seedName"] = json!("remote");
     apply(&garden.admin, shoot).await;
     let status = json!(wait_until_on(&shoots, "web", "remote").await.status);

@@ -184,7 +184,7 @@ fn with_trait<'a>(provider: &'a ClusterProvider, name: &str) -> Vec<&'a str> {
 pub(super) fn shoot(name: &str, workers: &[Value]) -> Value {
     let mut shoot = example("shoot").remove(0);
     (shoot["metadata"]["name"], shoot["spec"]["provider"]["workers"]) = (json!(name), json!(workers));
-    shoot
+    crate::garden::deletable(shoot)
 }
 
 pub(super) fn worker(name: &str, minimum: i32) -> Value {

@@ -31,7 +31,7 @@ async fn member_restores_a_deleted_cluster_and_cannot_take_over_a_denied_request
     jane.can("get clusters old", "Ready");
 
     let omar = fixture.member("omar", "--team shop --role creator");
-    omar.is_denied("create cluster test --pods", "denied");
+    omar.is_denied("create cluster test --pods", "is Denied");
     let fields = json!({"namespace": "garden-shop", "name": "test", "purpose": "mcp", "role": "view"});
     let (code, reply) = console.act("request", fields).await;
     assert!(code == 422 && reply.to_string().contains("A cluster with this name exists"), "{reply}");

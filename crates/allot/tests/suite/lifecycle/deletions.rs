@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::host::Host;
 use super::{add_purpose, admin, cluster_of, pod_spec, request, run_database, run_pod, until, wait_for_phase};
 use crate::garden::{User, Verb, builtin, manifest};
-use crate::harness::{code, create, kube_apiserver_in_soak};
+use crate::harness::{client_from, code, create, kube_apiserver_in_soak};
 use crate::teams::Fixture;
 
 fn undelete_request(name: &str) -> Value {
@@ -149,6 +149,8 @@ async fn undelete_obeys_the_quota_and_the_lifetime_and_serves_no_later_team() {
     create(&maps, json!({"metadata": {"name": "note"}})).await;
     let cluster = cluster_of(&admin, "dev").await;
     jane.can("delete cluster dev", "");
+    // Lifetimes count in whole seconds.
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
 
     fixture.operate("quota team shop --clusters 0", "clusters=0");
     jane.sees("top teams", "0/0").await;
@@ -159,10 +161,11 @@ async fn undelete_obeys_the_quota_and_the_lifetime_and_serves_no_later_team() {
     assert_eq!(granted["status"]["clusterRef"]["name"], cluster["metadata"]["name"]);
     assert!(granted["spec"]["lifetime"].as_str().is_some_and(|it| it.starts_with("59m")), "{granted}");
     admin.cannot(Verb::Merge(json!({"spec": {"lifetime": "1h"}})), &request("dev"), &["allows at most 59m"]).await;
-    let maps = Api::<ConfigMap>::default_namespaced(jane.cluster("dev").await);
+    let kubeconfig = jane.can("connect cluster dev --write-kubeconfig -", "");
+    let maps = Api::<ConfigMap>::default_namespaced(client_from(&kubeconfig).await);
     assert_eq!(code(maps.get("note").await), 200);
 
-    jane.can("delete cluster dev", "");
+    jane.can("delete cluster dev --yes", "");
     replace_team(&fixture, &admin).await;
     admin.cannot(Verb::Create, &undelete_request("dev"), &["spec.undelete.name", "no deleted cluster dev"]).await;
     let mut complete = undelete_request("dev");

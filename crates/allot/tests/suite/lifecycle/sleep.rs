@@ -34,7 +34,7 @@ async fn requested_sleep_keeps_objects_and_volumes_across_crashes() {
     assert_eq!(before[2].len(), 1);
 
     let paused = host.pause().await;
-    fixture.person("jane").can("sleep cluster dev --no-wait", "Submitted");
+    fixture.person("jane").can("sleep cluster dev --interrupt-jobs --no-wait", "Submitted");
     admin.wait_for_reason(&request("dev"), "Sleeping", "StoppingPods").await;
     fixture = fixture.crash().await;
     drop(paused);

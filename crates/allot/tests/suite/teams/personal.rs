@@ -83,7 +83,7 @@ async fn cluster_is_shared_with_another_team_without_a_file() {
     jane.can("share cluster dev --user invited:blog:guest --revoke", "Revoked");
     wait_for_rejection(&shared).await;
     assert_eq!(read(&own).await, 200);
-    fixture.operate("delete cluster dev -n garden-shop", "");
+    fixture.operate("delete cluster dev -n garden-shop --yes", "");
     fixture.operate("delete team shop", "");
     jane.sees("whoami", "the login has ended").await;
     guest.can("whoami", "invited:blog:guest");

@@ -104,7 +104,11 @@ fn recorded_payloads() -> Vec<Vec<u8>> {
 
 /// Returns a file with a correct checksum.
 fn seal(payloads: &[Vec<u8>]) -> Vec<u8> {
-    let mut encoder = ChunkEncoder::new(file::HEADER);
+    seal_with(file::HEADER, payloads)
+}
+
+fn seal_with(header: &'static [u8], payloads: &[Vec<u8>]) -> Vec<u8> {
+    let mut encoder = ChunkEncoder::new(header);
     let mut sealed: Vec<u8> = payloads.iter().flat_map(|payload| encoder.chunk(&[payload])).collect();
     sealed.extend(encoder.finish());
     sealed
@@ -141,7 +145,7 @@ async fn format_1_is_readable() {
     assert_eq!(owner.text("uid"), imported.find("shop").unwrap().text("metadata.uid"));
     assert_eq!(imported.find("seed").unwrap().int("status.succeeded"), Some(1));
     assert!(imported.archives.starts_with(b"volume/\0") && imported.archives.len() == 2560);
-    assert_eq!(seal(&recorded_payloads()), RECORDING);
+    assert_eq!(seal_with(b"allotment-snapshot 1\n", &recorded_payloads()), RECORDING);
 }
 
 #[tokio::test(start_paused = true)]

@@ -38,7 +38,10 @@ async fn check_exactly_one_denied(fixture: Fixture) {
             None => assert_ne!(accepted[0], accepted[1], "round {round}: {} {}", created.text, removed.text),
         }
         fixture.request("admin", "PATCH", &parent, json!({"spec": (parent_spec())})).await.accepted();
-        fixture.request("admin", "DELETE", &format!("{shoots}/s{round}"), Value::Null).await;
+        let shoot = format!("{shoots}/s{round}");
+        let confirmation = json!({"metadata": {"annotations": {"confirmation.gardener.cloud/deletion": "true"}}});
+        fixture.request("admin", "PATCH", &shoot, confirmation).await;
+        fixture.request("admin", "DELETE", &shoot, Value::Null).await;
     }
 }
 

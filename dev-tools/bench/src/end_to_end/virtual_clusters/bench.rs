@@ -61,7 +61,7 @@ impl<'a> Bench<'a> {
     }
 
     pub(super) fn delete_cluster(&self, name: &str) -> Result<()> {
-        self.allot(&format!("delete cluster {name} -n {NAMESPACE}")).map(drop)
+        self.allot(&format!("delete cluster {name} -n {NAMESPACE} --now")).map(drop)
     }
 
     /// Makes every later request for the benchmarks' Purpose get a virtual cluster.

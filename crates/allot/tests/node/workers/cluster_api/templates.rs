@@ -79,6 +79,7 @@ fn shoot_gets_and_deletes_its_machines() {
     admin.try_run("apply --namespace= -f -", &shoot.to_string()).expect("a valid Shoot");
     admin.wait_for(state, "Succeeded,Managed");
 
+    admin.run("annotate shoot web -n garden-blog confirmation.gardener.cloud/deletion=true");
     admin.run("delete shoot web -n garden-blog --wait=false");
     admin.wait_for("get shoots -n garden-blog -o name", "");
     assert_eq!(seed.run(INSTANCES), "");
