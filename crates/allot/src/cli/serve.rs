@@ -40,7 +40,7 @@ pub(crate) struct Up {
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Keep the flags of the previous start, which is the default
-    #[arg(long, hide = true)]
+    #[arg(long)]
     keep: bool,
     /// Keep the flags of the previous start except this one, such as `audit-log-path`. Repeatable
     #[arg(long, value_name = "NAME", value_delimiter = ',')]

@@ -120,7 +120,7 @@ async fn encrypts_an_existing_directory_and_rotates_the_key() {
     for (flag, cause) in [("", "pass the file that contains"), (" --encryption-key-file old", "add that key")] {
         check(&env, &format!("store repair --restored --yes --data-dir data{flag}"), 14, cause);
         if !crate::harness::is_external() {
-            check(&env, &format!("up --listen 127.0.0.1:0 --data-dir data{flag}"), 14, cause);
+            check(&env, &format!("up --reset --listen 127.0.0.1:0 --data-dir data{flag}"), 14, cause);
         }
     }
     assert!(content(&env.data()) == before, "a wrong key changed the directory");
@@ -345,7 +345,7 @@ async fn migrates_to_etcd_and_back_and_restores_to_etcd() {
     let migrate = |to: &str, code, expect: &str| {
         check(&env, &format!("store migrate --to {to} --data-dir data {on_etcd}"), code, expect)
     };
-    let up = |flags: &str, expect| check(&env, &format!("up --listen 127.0.0.1:0 {flags}"), 14, expect);
+    let up = |flags: &str, expect| check(&env, &format!("up --reset --listen 127.0.0.1:0 {flags}"), 14, expect);
 
     // Each failure proves that the commands before it left the prefix empty.
     migrate("etcd", 14, "contains no platform");

@@ -107,7 +107,7 @@ async fn commands_follow_a_cluster_through_its_life() {
     let saved = check("get kubeconfig dev -n team", 0, "allot:team/dev");
     std::fs::write(env.path().join(".kube/allot/saved.kubeconfig"), &saved).expect("a file");
     check("delete access dev -n team", 0, "access dev");
-    check("delete cluster dev -n team", 0, "Deleted cluster dev");
+    check("delete cluster dev -n team --now", 0, "Deleted cluster dev");
     check("doctor", 0, "its cluster was deleted");
     check("create cluster dev -n team", 0, "Created");
     let request = http::Request::get("/api").body(kube::client::Body::empty()).expect("a request");

@@ -260,7 +260,7 @@ async fn follows_the_permissions_of_a_tenant(env: &TestEnv, admin: &kube::Client
     let console = Console::start(env, &kubeconfig, &["-n", "team", "-n", "other"]).await;
     let mut page = console.watch("/requests").await;
     let empty = page.wait_for("No clusters yet").await;
-    assert!(empty.contains("This page covers ClusterRequests in team.") && !empty.contains("/providers"), "{empty}");
+    assert!(empty.contains("; ClusterRequests in team.") && !empty.contains("/providers"), "{empty}");
     console.watch("/clusters").await.wait_for("Clusters in other, team").await;
     let request = json!({"metadata": {"name": "own"}, "spec": {"purposes": ["unknown"]}});
     create(&Api::<ClusterRequest>::namespaced(admin.clone(), "team"), request).await;

@@ -275,7 +275,7 @@ async fn deletion_needs_no_permission_to_list_access() {
     let requests = Api::<ClusterRequest>::default_namespaced(client(&ada).await);
     retry_forbidden(|| requests.get("dev")).await;
 
-    check_as(&env, &ada, "delete cluster dev", 0, "warning: you cannot list or delete all of its AccessRequests");
+    check_as(&env, &ada, "delete cluster dev --yes", 0, "warning: you cannot list or delete all of its AccessRequests");
     assert_eq!(code(requests.get("dev").await), 404);
     assert_eq!(code(Api::<AccessRequest>::default_namespaced(admin).get("dev").await), 404);
 }

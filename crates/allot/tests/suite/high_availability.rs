@@ -217,7 +217,7 @@ async fn replicas_of_allot_up_share_clusters_and_fail_over() {
 
     assert!(standby.server.interrupt().await.success());
     let mut command = allot(env);
-    command.args(["up", "--listen", "127.0.0.1:0", "--data-dir"]).arg(env.path().join("second"));
+    command.args(["up", "--reset", "--listen", "127.0.0.1:0", "--data-dir"]).arg(env.path().join("second"));
     let output = command.output().expect("allot runs");
     let text = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.code() == Some(11) && text.contains("pass --etcd-servers"), "{text}");

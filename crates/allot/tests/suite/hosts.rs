@@ -227,8 +227,6 @@ async fn host_with_clusters_can_be_changed_but_not_replaced_or_removed() {
     let to_cluster = format!("create host lab --cluster {}", fixture.cluster_of("two").await);
     fixture.check(&to_cluster, 1, "is not known to be the same cluster");
     fixture.check("delete cluster dev", 0, "Deleted");
-    fixture.check("delete host lab", 1, "allot delete cluster dev -n default --now");
-    fixture.check("delete cluster dev --now", 0, "");
     fixture.report(4, &[]).await;
     fixture.check(&to_cluster, 0, "Host lab is ready");
     assert_eq!(fixture.stored_kubeconfig().await, None);

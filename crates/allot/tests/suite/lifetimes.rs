@@ -93,7 +93,8 @@ async fn preview_cluster_is_limited_registered_and_deleted_with_its_access() {
     assert_eq!(request["spec"]["lifetime"], "2h");
     admin.wait_for(&request, |it| it["status"]["expiresAt"].is_string()).await;
     check("create cluster long -p preview --lifetime 1d", 1, "allows at most 4h");
-    check("create cluster pr --lifetime 1d", 0, "--lifetime applies only to a new cluster");
+    check("create cluster corrected --lifetime 1d", 0, "--lifetime applies only to a new cluster");
+    check("connect cluster pr", 0, "");
     check("extend cluster pr --by 1h", 0, "now expires");
     check("extend cluster pr --lifetime 1h", 0, "still expires");
     check("extend cluster pr --by 2h", 1, "allows at most 4h");

@@ -116,7 +116,7 @@ fn restart_repeats_the_flags_of_the_last_start() {
     // Every restart reads the configuration file again.
     let configure = |text: &str| std::fs::write(elsewhere.join("allot.yaml"), text).expect("a file");
     configure("encryption-key-file: ../moved");
-    home.check("up -d --listen 127.0.0.1:0 --config elsewhere/allot.yaml", 0, "Started");
+    home.check("up -d --listen 127.0.0.1:0 --config elsewhere/allot.yaml --unset audit-log-path", 0, "Started");
     home.check("down", 0, "Stopped");
     configure("encryption-key-file: ../moved\naudit-log-pth: second.log");
     home.check("up -d", 64, "allot.yaml: audit-log-pth: unknown setting; did you mean");

@@ -111,7 +111,7 @@ mod tests {
             ("1m", true, Some("true"), 1),
         ] {
             let start = Timestamp::UNIX_EPOCH;
-            let release = json!({"owner": {}, "deletedAt": start, "firstCreated": start, "spec": {},
+            let release = json!({"owner": {}, "deletedAt": start, "firstCreated": start, "spec": {"purposes": ["a"]},
                 "extendsForVolumes": extends});
             let mut cluster = Cluster::new("dev", Default::default());
             cluster.spec.idle_grace = Some(idle_grace.to_owned());

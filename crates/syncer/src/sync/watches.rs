@@ -90,7 +90,8 @@ impl Syncer {
             lists.extend((kind != Kind::Event).then_some(listed));
         }
         tasks.push(self.clone().watch_store(throttle).boxed());
-        tasks.push(sweep_pods(self.leader.clone(), self.connection.clone()).boxed());
+        let syncer = self.clone();
+        tasks.push(Box::pin(async move { sweep_pods(&syncer.leader.transfers, &syncer.connection).await }));
         let syncer = self.clone();
         tasks.push(Box::pin(async move {
             futures::future::join_all(lists.iter().map(CancellationToken::cancelled)).await;

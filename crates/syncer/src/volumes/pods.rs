@@ -1,6 +1,5 @@
 //! Starts and stops transfer Pods.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_fields::Fields as _;
@@ -12,11 +11,11 @@ use http::Method;
 use tokio::time::Instant;
 use tracing::debug;
 
+use super::Transfers;
 use super::site::Site;
 use crate::api::{Api, code, rejection};
 use crate::connections::{Connection, within_timeout};
 use crate::pull_secrets;
-use crate::sync::Leader;
 use crate::translate::namespace::SERVICE_ACCOUNT;
 use crate::translate::pod::resources::HostRules;
 use crate::translate::pod::{drains, own_pod};
@@ -172,9 +171,9 @@ impl Site {
 
 /// Deletes the transfer Pods of a host that have ended by themselves, because they keep their claims from being deleted.
 /// Also deletes the namespace of a trial that was interrupted.
-pub(crate) async fn sweep_pods(leader: Arc<Leader>, connection: Arc<Connection>) {
+pub(crate) async fn sweep_pods(transfers: &Transfers, connection: &Connection) {
     let api = &connection.api;
-    let mark = &leader.replica.platform;
+    let mark = &transfers.volumes.replica.platform;
     loop {
         tokio::time::sleep(SWEEP_INTERVAL).await;
         let sweep = async {
@@ -183,7 +182,7 @@ pub(crate) async fn sweep_pods(leader: Arc<Leader>, connection: Arc<Connection>)
                     api.delete(Kind::Pod, &pod, None).await?;
                 }
             }
-            leader.transfers.trials.sweep(&connection).await
+            transfers.trials.sweep(connection).await
         };
         if let Err(error) = within_timeout(sweep).await {
             debug!(%error, "did not delete the transfer Pods that have ended");

@@ -131,7 +131,9 @@ impl<'a> Actors<'a> {
                 let spec = json!({"schedule": "*/2 * * * *", "jobTemplate": {"spec": (job_spec())}});
                 self.add(name, Kind::CronJob, CRON_JOB, spec).await;
             }
-            Step::Sleep(name) => self.patch_request(name, json!({"spec": {"sleep": {"requested": true}}})).await,
+            Step::Sleep(name) => {
+                self.patch_request(name, json!({"spec": {"sleep": {"requested": true, "interruptJobs": true}}})).await;
+            }
             Step::Wake(name) if self.has_previews() => self.wake_preview(name).await,
             Step::Wake(name) => self.patch_request(name, json!({"spec": {"sleep": null}})).await,
             Step::Upgrade(name) => self.patch_request(name, json!({"spec": {"kubernetes": {"version": "1.36"}}})).await,
@@ -228,7 +230,7 @@ impl<'a> Actors<'a> {
         let snapshot = format!("snapshot{}", self.serial);
         let object = json!({
             "apiVersion": API_VERSION, "kind": "ClusterSnapshot", "metadata": {"name": (snapshot.as_str())},
-            "spec": {"clusterRequestRef": {"name": (DEV.cluster)}},
+            "spec": {"clusterRequestRef": {"name": (DEV.cluster)}, "withVolumes": false},
         });
         self.admin().send(Method::POST, &path(DEV, "clustersnapshots"), object).await;
         self.wait(READY_WAIT).await;

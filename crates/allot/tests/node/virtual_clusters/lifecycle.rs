@@ -69,7 +69,7 @@ fn copy_waits_for_its_quota_and_a_move_back_needs_consent() {
     roll_out(&dev, "statefulset/db");
     dev.run("exec db-0 -- busybox touch /volume/older");
 
-    platform.allot(&format!("create snapshot golden --cluster dev {TEAM}"));
+    platform.allot(&format!("create snapshot golden --cluster dev --without-volumes {TEAM}"));
     let copy = Kubectl::connect(&platform.allot(&format!("create cluster copy --from golden {TEAM} {ACCESS}")));
     copy.wait_until("describe pod db-0", "", |it| it.contains("exceeded quota: team shop, requested: pods=1"));
     assert_eq!(host.run(&format!("get pods {COPIES} -o name")).lines().count(), 1);

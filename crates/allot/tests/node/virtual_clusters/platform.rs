@@ -112,7 +112,7 @@ impl PlatformWithHost {
 
     /// Deletes the clusters, and waits until the host has none of their Pods.
     pub(super) fn delete_clusters(&self, names: &[&str]) {
-        names.iter().for_each(|name| drop(self.allot(&format!("delete cluster {name} --now"))));
+        names.iter().for_each(|name| drop(self.allot(&format!("delete cluster {name} --now --yes"))));
         // With a namespace flag, kubectl refuses the objects of other namespaces.
         self.admin().run("delete clusters --all --all-namespaces --namespace= --request-timeout=0");
         Kubectl::at("default").wait_for(&format!("get pods {COPIES} -o name"), "");

@@ -5,6 +5,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 
 use rustix::fs::{XattrFlags, getxattr, setxattr};
+use serde_json::json;
 
 use super::platform::{BUSYBOX, PlatformWithHost};
 use super::workloads::{DATABASE, apply, roll_out};
@@ -57,4 +58,38 @@ fn snapshot_keeps_attributes_and_stops_only_pods_with_claims() {
 
     platform.allot("delete snapshot golden");
     platform.delete_clusters(&["base", "copy"]);
+}
+
+#[test]
+#[ignore = "soak(node): waits for a failed mount"]
+fn failed_mount_names_its_cause() {
+    let Some(platform) = PlatformWithHost::start() else { return };
+    let host = Kubectl::at("default");
+    let add_volume = |name: &str, kind: &str| {
+        let spec = json!({"storageClassName": "flaky", "accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"},
+            "hostPath": {"path": format!("/var/lib/{name}"), "type": kind}});
+        let volume = json!({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": name}, "spec": spec});
+        apply(&host, &volume.to_string());
+    };
+    let class = json!({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "flaky"},
+        "provisioner": "kubernetes.io/no-provisioner"});
+    apply(&host, &class.to_string());
+    platform.allot("create host lab --storage-class flaky");
+
+    add_volume("flaky-source", "DirectoryOrCreate");
+    let base = platform.create_cluster("base");
+    let database = DATABASE.replace("replicas: 2", "replicas: 1");
+    apply(&base, &database.replace("{accessModes", "{storageClassName: flaky, accessModes"));
+    roll_out(&base, "statefulset/db");
+
+    add_volume("flaky-target", "Directory");
+    let unfinished = platform.try_allot("create snapshot golden --cluster base --with-volumes --timeout 1s");
+    unfinished.expect_err("the target cannot be mounted");
+    let status = "get clustersnapshot golden -o jsonpath={.status}";
+    platform.admin().wait_until(status, "", |status| status.contains("is not a directory"));
+
+    platform.allot("delete snapshot golden");
+    roll_out(&base, "statefulset/db");
+    platform.delete_clusters(&["base"]);
+    host.run("delete pv/flaky-source pv/flaky-target storageclass/flaky --wait=false");
 }

@@ -48,7 +48,7 @@ async fn unsigned_changes_are_held_until_they_are_reverted_or_accepted() {
     assert!(server.interrupt().await.success());
     delete_webhooks(&garden.admin).await;
     let on_annex = json!({"seedName": "annex"});
-    let intruder = shoot("garden-blog", "intruder", &on_annex);
+    let intruder = crate::garden::deletable(shoot("garden-blog", "intruder", &on_annex));
     eventually(async || admin.send(&Create, &intruder).await).await;
     request_certificate(&garden.admin, "unsigned", &web["metadata"]["uid"]).await.expect("nothing checks it");
     admin.can(Merge(json!({"spec": {"seedName": "annex", "kubernetes": {"version": "1.36.3"}}})), &web).await;

@@ -71,7 +71,7 @@ async fn copy_is_filled_once_and_before_its_pods_start() {
     assert_eq!(values::<PersistentVolumeClaim>(&copy, "/status/phase").await, ["Pending"]);
     assert_eq!(host.count_starts("db").await, 2, "the copy's Pod has started");
     drop(stall);
-    fixture.person("jane").can("create cluster copy --from golden", "");
+    fixture.operate("create cluster copy --from golden -n garden-shop", "");
     assert_seeded(&host, &copy).await;
 
     let claims = Api::<PersistentVolumeClaim>::default_namespaced(copy.clone());
@@ -96,7 +96,7 @@ async fn copies_wait_for_room_report_failures_and_serve_as_spares() {
     let admin = admin(&fixture).await;
     take_snapshot(&fixture, &host).await;
     let jane = fixture.person("jane");
-    jane.can("create snapshot bare --cluster dev", "");
+    jane.can("create snapshot bare --cluster dev --without-volumes", "");
     jane.can("create cluster empty --from bare", "take the snapshot with --with-volumes");
     jane.can("delete cluster empty --now", "Released");
 

@@ -180,14 +180,14 @@ async fn no_stop_fails_a_job_that_holds_a_deleted_claim() {
 
     let loss = "claim default/rows is deleted, and loses its data if the Job of Pod default/import-";
     jane.is_denied("create snapshot rescue --cluster dev --with-volumes --interrupt-jobs", loss);
-    jane.cannot("sleep cluster dev --timeout 5s", loss);
+    jane.cannot("sleep cluster dev --interrupt-jobs --timeout 5s", loss);
     assert_eq!(host.volumes().await, volumes);
 
     // After the advice, the cluster sleeps. Its Job ends, and its data stays.
     let patch = Patch::Merge(json!({"metadata": {"finalizers": null}}));
     claims.patch("rows", &PatchParams::default(), &patch).await.expect("a patch");
     wait_for_event(&dev, "the host has a volume for this claim").await;
-    jane.can("sleep cluster dev", "sleeps");
+    jane.can("sleep cluster dev --interrupt-jobs", "sleeps");
     assert_eq!(host.volumes().await, volumes);
 }
 

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::host::Host;
 use super::{add_purpose, admin, cluster_of, pod_spec, request, run_database, run_pod, until, wait_for_phase};
 use crate::garden::{User, Verb, builtin, manifest};
-use crate::harness::{client_from, code, create, kube_apiserver_in_soak};
+use crate::harness::{code, create, kube_apiserver_in_soak};
 use crate::teams::Fixture;
 
 fn undelete_request(name: &str) -> Value {
@@ -124,6 +124,7 @@ async fn deleted_cluster_is_named_where_it_is_in_the_way_and_a_member_ends_its_g
     let jane = fixture.member("jane", "--team shop");
     run_database(&jane.cluster("dev --pods").await).await;
     jane.can("delete cluster dev", "erases its data in 24h");
+    fixture.operate_until("delete host lab", 1, "allot delete cluster dev -n garden-shop --now").await;
     fixture.operate_until("delete team shop", 1, "the volumes of dev (Cluster garden-shop/").await;
 
     let claims = Api::<PersistentVolumeClaim>::default_namespaced(jane.cluster("next --pods").await);
@@ -161,8 +162,7 @@ async fn undelete_obeys_the_quota_and_the_lifetime_and_serves_no_later_team() {
     assert_eq!(granted["status"]["clusterRef"]["name"], cluster["metadata"]["name"]);
     assert!(granted["spec"]["lifetime"].as_str().is_some_and(|it| it.starts_with("59m")), "{granted}");
     admin.cannot(Verb::Merge(json!({"spec": {"lifetime": "1h"}})), &request("dev"), &["allows at most 59m"]).await;
-    let kubeconfig = jane.can("connect cluster dev --write-kubeconfig -", "");
-    let maps = Api::<ConfigMap>::default_namespaced(client_from(&kubeconfig).await);
+    let maps = Api::<ConfigMap>::default_namespaced(jane.connect("dev").await);
     assert_eq!(code(maps.get("note").await), 200);
 
     jane.can("delete cluster dev --yes", "");

@@ -31,8 +31,7 @@ async fn data_and_jobs_are_lost_only_on_request() {
 
     // Only `allot up` serves backups.
     if !is_external() {
-        let backup = format!("backup {}", fixture.env.path().join("platform.backup").display());
-        fixture.operate_until(&backup, 0, "volumes of:\n  cluster garden-shop/dev\n").await;
+        fixture.operate_until("backup -", 0, "volumes of:\n  cluster garden-shop/dev\n").await;
     }
 
     run_pod(&dev, "seed", pod_spec("once", "Never"), "Running").await;

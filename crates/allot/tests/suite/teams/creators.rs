@@ -81,7 +81,7 @@ async fn creator_manages_their_own_clusters_and_reaches_no_teammates() {
     for name in ["by-cluster", "early"] {
         job.sees(&format!("access {name} --wait"), "the role creator gives access only").await;
     }
-    job.cannot("delete cluster dev", "the role creator cannot");
+    job.cannot("delete cluster dev --yes", "the role creator cannot");
     assert_eq!(read(&of_jane).await, 200);
 
     let (is_changed, output) = job.shell("kubectl label clusterrequest preview branch=main");

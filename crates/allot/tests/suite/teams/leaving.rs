@@ -163,7 +163,7 @@ impl<'a> Case<'a> {
         create(&Api::<AccessRequest>::namespaced(platform.clone(), namespace), job_access("job", "own")).await;
         let of_job = person.can("access job --wait --static", "");
         let of_colleague = person.can("share cluster own --with bob --static --write-kubeconfig -", "");
-        let of_operator = fixture.operate(&format!("create cluster own -n {namespace} --write-kubeconfig -"), "");
+        let of_operator = fixture.operate(&format!("connect cluster own -n {namespace} --write-kubeconfig -"), "");
         fixture.operate(&format!("create cluster other -n {namespace} --write-kubeconfig -"), "");
         let shared = async |cluster: &str, subject: &str| {
             fixture.operate(&format!("share cluster {cluster} -n {namespace} {subject}"), "Shared");
@@ -211,8 +211,8 @@ impl<'a> Case<'a> {
             Leaving::Expiry => return fixture.operate(&format!("team set {team} --sign-in-timeout 1s"), "1s"),
             Leaving::TeamDeletion => {
                 let projects = Api::<Project>::all(client(&fixture.env.kubeconfig()).await);
-                let confirmed = json!({"metadata": {"annotations": {"confirmation.gardener.cloud/deletion": "true"}}});
-                projects.patch(team, &PatchParams::default(), &Patch::Merge(confirmed)).await.expect("a write");
+                let forced = json!({"metadata": {"annotations": {allotment_api::names::FORCE_DELETE: "true"}}});
+                projects.patch(team, &PatchParams::default(), &Patch::Merge(forced)).await.expect("a write");
                 projects.delete(team, &DeleteParams::default()).await.expect("a deletion");
                 return String::new();
             }

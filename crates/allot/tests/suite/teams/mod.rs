@@ -171,7 +171,12 @@ impl Person<'_> {
         whoami["kubeconfig"].as_str().expect("a path").into()
     }
 
-    /// Creates a cluster or gets access to it, and returns a client that uses the credential plugin.
+    /// Gets access to a teammate's cluster, and returns a client that uses the credential plugin.
+    pub(crate) async fn connect(&self, arguments: &str) -> Client {
+        client_from(&self.can(&format!("connect cluster {arguments} --write-kubeconfig -"), "")).await
+    }
+
+    /// Creates a cluster or gets access to their own, and returns a client that uses the credential plugin.
     pub(crate) async fn cluster(&self, arguments: &str) -> Client {
         client_from(&self.can(&format!("create cluster {arguments} --write-kubeconfig -"), "")).await
     }

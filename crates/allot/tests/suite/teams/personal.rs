@@ -24,7 +24,7 @@ async fn teammates_have_their_own_names_and_roles_until_they_are_removed() {
     let log = env.path().join("audit.log");
     let fixture = Fixture::start(env, &[&format!("--audit-log-path={}", log.display())]).await;
     let [jane, omar] = ["jane", "omar"].map(|name| fixture.member(name, "--team shop"));
-    let (as_jane, as_omar) = (jane.cluster("dev").await, omar.cluster("dev --role view").await);
+    let (as_jane, as_omar) = (jane.cluster("dev").await, omar.connect("dev --role view").await);
     assert_eq!([name_in(&as_jane).await, name_in(&as_omar).await], ["invited:shop:jane", "invited:shop:omar"]);
     assert_eq!([write(&as_jane, "of-jane").await, write(&as_omar, "of-omar").await], [200, 403]);
     eventually(async || {
@@ -47,7 +47,7 @@ async fn teammates_have_their_own_names_and_roles_until_they_are_removed() {
     let plugin = copied.auth_infos[0].auth_info.as_ref().and_then(|it| it.exec.as_ref()?.args.clone());
     omar.cannot(&plugin.expect("a plugin").join(" "), "names another user");
 
-    let shared = omar.cluster("dev --static --role view").await;
+    let shared = omar.connect("dev --static --role view").await;
     let maps = Api::<ConfigMap>::default_namespaced(as_omar.clone());
     let watch = maps.watch(&WatchParams::default(), "0").await.expect("a watch");
     let to_replace = fixture.operate("team remove shop --user omar", "their access to cluster dev");
@@ -98,13 +98,14 @@ async fn sharing_neither_lowers_an_admin_nor_leaves_a_token() {
     omar.cannot("share cluster dev --user jane", "already has their own access");
     assert_eq!(write(&own, "of-jane").await, 200);
     omar.can("share cluster dev --user jnae", "is not a member of team shop");
-    viewer.cannot("create cluster dev", "allot share cluster dev --user invited:shop:viewer");
+    viewer.cannot("create cluster dev", "allot connect cluster dev");
+    viewer.cannot("connect cluster dev", "allot share cluster dev --user invited:shop:viewer");
     viewer.cannot("connect cluster dev", "and then run `allot get kubeconfig dev");
     jane.can("share cluster dev --user Viewer", "with user invited:shop:viewer");
     viewer.can("get kubeconfig dev --merge", "allot:garden-shop/dev");
     omar.can("share cluster dev --user viewer --role edit", "Shared");
 
-    let token = omar.cluster("dev --static").await;
+    let token = omar.connect("dev --static").await;
     jane.can("share cluster dev --user omar --revoke", "they can get access again");
     wait_for_rejection(&token).await;
     fixture.operate("team add shop --user omar --role viewer", "invited:shop:viewer, which they may have changed");

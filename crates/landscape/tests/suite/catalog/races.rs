@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use allotment_api::catalog::DELETION_CONFIRMATION;
+use allotment_fields::Fields as _;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 
@@ -22,7 +24,8 @@ async fn check_exactly_one_denied(fixture: Fixture) {
         let barrier = Arc::new(tokio::sync::Barrier::new(2));
         let created = tokio::spawn({
             let (fixture, barrier, shoots) = (fixture.clone(), barrier.clone(), shoots.clone());
-            let shoot = object("Shoot", &format!("s{round}"), spec.clone());
+            let mut shoot = object("Shoot", &format!("s{round}"), spec.clone());
+            shoot.set_entry("metadata.annotations", DELETION_CONFIRMATION, "true");
             async move { ordered(first == Some(0), &barrier, fixture.post(&shoots, shoot)).await }
         });
         let removed = tokio::spawn({
@@ -38,10 +41,7 @@ async fn check_exactly_one_denied(fixture: Fixture) {
             None => assert_ne!(accepted[0], accepted[1], "round {round}: {} {}", created.text, removed.text),
         }
         fixture.request("admin", "PATCH", &parent, json!({"spec": (parent_spec())})).await.accepted();
-        let shoot = format!("{shoots}/s{round}");
-        let confirmation = json!({"metadata": {"annotations": {"confirmation.gardener.cloud/deletion": "true"}}});
-        fixture.request("admin", "PATCH", &shoot, confirmation).await;
-        fixture.request("admin", "DELETE", &shoot, Value::Null).await;
+        fixture.request("admin", "DELETE", &format!("{shoots}/s{round}"), Value::Null).await;
     }
 }
 

@@ -78,6 +78,20 @@ async fn bound_volume_outlives_a_missing_or_lost_claim_but_not_a_deleted_one() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn claim_from_before_a_move_away_and_back_names_only_the_new_volume() {
+    let (fixture, claim, copy) = Fixture::restored().await;
+    let (tenant, kind) = (fixture.api("v-busy"), Kind::PersistentVolume);
+    let volume = tenant.get(kind, "", "volume").await.unwrap().unwrap();
+    let earlier = json!({"metadata": {"name": "earlier"}, "spec": (volume.field("spec").clone())});
+    tenant.create(kind, earlier).await.unwrap();
+
+    fixture.restore_claim(Some(with(&claim, "spec.volumeName", "earlier"))).await;
+    assert_eq!(fixture.bound_claim(&copy).await.uid(), claim.uid());
+    let volumes = tenant.list(kind, "").await.unwrap();
+    assert_eq!(volumes.iter().map(Object::name).collect::<Vec<_>>(), ["volume"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn volume_of_a_restored_deletion_stays_for_a_newer_backup_until_its_deadline() {
     let (fixture, claim, copy) = Fixture::restored().await;
     let terminating = with(&claim, "metadata.deletionTimestamp", claim.text("metadata.creationTimestamp"));

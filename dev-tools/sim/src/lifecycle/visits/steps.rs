@@ -86,7 +86,7 @@ impl Actors<'_> {
 
     /// Makes the write of `allot wake cluster`, which keeps the other settings of a preview.
     pub(in crate::lifecycle) async fn wake_preview(&self, name: Name) {
-        let sleep = json!({"requested": null, "wokenAt": (time::format(self.platform.now()))});
+        let sleep = json!({"requested": null, "interruptJobs": null, "wokenAt": (time::format(self.platform.now()))});
         self.patch_request(name, json!({"spec": {"sleep": sleep}})).await;
     }
 

@@ -121,7 +121,7 @@ pub(in crate::controlplanes) async fn serve_a_requested_cluster(env: &TestEnv) {
     })
     .await;
     // Only an administrator can skip the idle period.
-    allot(env, "delete cluster dev -n team", 0, &[]);
+    allot(env, "delete cluster dev -n team --yes", 0, &[]);
     eventually_within(PROGRAM_TIMEOUT, async || {
         shell(env, "kubectl get ncp -A -o name").is_empty().then_some(()).ok_or("an NCP remains")
     })
