@@ -135,6 +135,6 @@ async fn copies_wait_for_room_report_failures_and_serve_as_spares() {
     stall.reached().await;
     drop(stall);
     for name in &names {
-        assert_seeded(&host, &jane.cluster(name).await).await;
+        assert_seeded(&host, &jane.connect(name).await).await;
     }
 }
