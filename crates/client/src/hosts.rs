@@ -197,7 +197,7 @@ async fn describe_clusters(platform: &PlatformClient, host: &HostConfig) -> anyh
     }
     let describe = |key: &ObjectKey| {
         let cluster = index.cluster(key)?;
-        let is_in_grace = DeletedCluster::of(cluster).is_some_and(|deleted| deleted.deadline.is_some());
+        let is_in_grace = DeletedCluster::of(cluster).is_some_and(|deleted| deleted.is_in_grace());
         let command = match cluster.spec.tenants.iter().find(|tenant| is_in_grace || !tenant.released) {
             Some(tenant) => format!("allot delete cluster {} -n {} --now", tenant.name, tenant.namespace),
             None if cluster.annotations().contains_key(SPARE) => {
@@ -214,9 +214,10 @@ async fn describe_clusters(platform: &PlatformClient, host: &HostConfig) -> anyh
         lines.push(format!("\n  and {} more", count - MAX_LISTED_CLUSTERS));
     }
     lines.push(format!(
-        "\nTo move them to another host instead, run `allot host drain {name}`. If the host is lost, pass --lost, or run \
-         `allot delete host {name} --force` and add its replacement under the same name. The clusters keep their \
-         objects, but not the data in their volumes."
+        "\nThese commands erase the data at once, and no undelete brings it back. To move the clusters to another host \
+         instead, run `allot host drain {name}`. If the host is lost, pass --lost, or run `allot delete host {name} \
+         --force` and add its replacement under the same name. The clusters then keep their objects, but not the data \
+         in their volumes."
     ));
     Ok((count > 0).then(|| format!("Clusters; delete them first:{}", lines.concat())))
 }

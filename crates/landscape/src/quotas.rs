@@ -7,7 +7,6 @@ use allotment_api::requests::{Cluster, Tenant};
 use allotment_apiserver::server::{ApiServer, Quota, QuotaPolicy, QuotaScope};
 use allotment_controllers::{Controllers, has_cluster_id};
 use allotment_core::quota::{QuotaUsage, TenantLimits, UsageReport, has_own_quota, tenants_with_quota};
-use allotment_core::requests::DeletedCluster;
 use allotment_core::requests::RequestIndex;
 use allotment_core::write::ObjectKey;
 use allotment_store::{Origin, Store, StoreError, Template, Tenant as StorageTenant, Usage};
@@ -136,8 +135,7 @@ impl Quotas {
 
     /// Names the deleted clusters of a namespace that can be brought back.
     pub(crate) fn describe_deleted(&self, namespace: &str) -> Option<String> {
-        let deleted = self.synced_controllers()?.try_with_index(|index| index.deleted_clusters(namespace, |_| true))?;
-        DeletedCluster::describe_all(&deleted)
+        self.synced_controllers()?.try_with_index(|index| index.describe_deleted_clusters(namespace, |_| true))?
     }
 
     /// Returns the Shoot whose control plane a logical cluster is.

@@ -28,14 +28,12 @@ mod unstarted;
 use std::borrow::Cow;
 
 use allotment_api::hosts::Freedom;
-use allotment_api::hosts::HAS_VOLUMES;
 use allotment_api::requests::Cluster;
 use allotment_api::tenancy::Quota;
 use allotment_apiserver::server::{AdmissionGuard, AdmissionRequest};
 use allotment_apiserver::status::{ApiError, ErrorSubject};
 use allotment_controllers::cluster_id;
-use allotment_core::metadata::annotation;
-use allotment_core::requests::DeletedCluster;
+use allotment_core::requests::may_have_volumes;
 use allotment_core::requests::{RequestIndex, is_provisioned};
 use allotment_framework::ObjectKey;
 use allotment_machinery::json::Value;
@@ -204,8 +202,7 @@ impl VirtualClusters {
 
     /// Names the deleted clusters of a namespace that still have volumes.
     fn describe_deleted(&self, namespace: &str) -> Option<String> {
-        let has_volumes = |cluster: &Cluster| annotation(&cluster.metadata, HAS_VOLUMES) == Some("true");
-        self.read(|index| DeletedCluster::describe_all(&index.deleted_clusters(namespace, has_volumes)))
+        self.read(|index| index.describe_deleted_clusters(namespace, may_have_volumes))
     }
 
     fn read<T>(&self, read: impl FnOnce(&RequestIndex) -> Option<T>) -> Option<T> {

@@ -34,7 +34,7 @@ pub(crate) struct Scanner {
     next: Part,
     /// The start of the next part, as far as it has arrived. Content is not kept.
     buffer: Vec<u8>,
-    /// What the records since the last entry say about the next one.
+    /// The properties of the next entry, from the records since the last one.
     extensions: Extensions,
     /// The directory that the archive is in.
     directory: Vec<u8>,

@@ -20,7 +20,7 @@ pub struct Inventory {
     pub files: Fingerprint,
 }
 
-/// What a transfer leaves unchanged. It is verified if the fingerprints of its source and its target are equal.
+/// A summary of the files of a volume. A transfer is verified if the fingerprints of its source and its target are equal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Fingerprint {
     pub entries: u64,

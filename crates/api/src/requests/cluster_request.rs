@@ -91,7 +91,8 @@ pub struct ClusterRequestSpec {
     #[schemars(length(max = 8))]
     pub api_groups: Vec<String>,
     /// The deleted ClusterRequest of this namespace whose logical or virtual cluster the request takes over, with its
-    /// data. If `purposes` is empty, the request gets the settings and the labels of the deleted one.
+    /// data. If several had the name, the newest counts, and the name of its Cluster selects another. If `purposes` is
+    /// empty, the request gets the settings and the labels of the deleted one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undelete: Option<NameRef>,
     /// Moves a virtual cluster and its volumes to another host, once for each value. Removing it cancels a move whose

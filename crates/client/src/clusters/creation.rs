@@ -6,7 +6,7 @@ use allotment_api::names::UPGRADE_TO;
 use allotment_api::reasons::{ConditionType, LifecycleCondition, LifecycleReason, RequestReadyReason};
 use allotment_api::requests::{AccessRequest, ClusterRequest, ClusterRequestSpec, NameRef, SleepSettings};
 use allotment_api::traits::{COMPUTE, TraitEntry, VIRTUAL};
-use allotment_core::requests::{SKIP_IDLE_GRACE, is_well_formed, nearest_prefix};
+use allotment_core::requests::{DeletedCluster, SKIP_IDLE_GRACE, is_well_formed, nearest_prefix};
 use allotment_core::{conditions, lifetimes};
 use allotment_system::exit::{Code, Failure};
 use allotment_system::terminal::note;
@@ -172,8 +172,10 @@ pub async fn undelete(scope: &Scope, name: &str, deleted: &str) -> Result<Cluste
 }
 
 /// Takes a deleted cluster back with a request that starts no Pod, and whose deletion skips the grace.
-pub(crate) async fn undelete_to_delete(scope: &Scope, name: &str) -> Result<ClusterRequest, Failure> {
-    let mut desired = undelete_request(name, name);
+pub(crate) async fn undelete_to_delete(scope: &Scope, deleted: &DeletedCluster) -> Result<ClusterRequest, Failure> {
+    // The request's name would select the newest cluster that has had it.
+    let name = &deleted.request.name;
+    let mut desired = undelete_request(name, &deleted.cluster.name);
     desired.annotations_mut().insert(SKIP_IDLE_GRACE.to_owned(), "true".to_owned());
     desired.spec.sleep = Some(SleepSettings { requested: true, interrupt_jobs: true, ..SleepSettings::default() });
     requests::create(scope, desired).await?;

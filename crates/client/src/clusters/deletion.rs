@@ -37,7 +37,7 @@ const ACCESS_WARNING: &str = "you cannot list or delete all of its AccessRequest
 /// The result of a deletion.
 #[derive(Clone, Debug, Default)]
 pub struct Deletion {
-    /// What has happened to the cluster.
+    /// The sentences about the cluster and its data.
     pub summary: String,
     /// The sentence that names the command which brings it back.
     pub undo: Option<String>,
@@ -74,14 +74,20 @@ pub fn delete<'a>(scope: &'a Scope, request: &'a ClusterRequest) -> LocalBoxFutu
 }
 
 /// Lists the deleted clusters of the namespace that can be brought back, as far as the user may read them.
-pub async fn list_deleted(scope: &Scope) -> Vec<DeletedCluster> {
+pub async fn list_deleted(scope: &Scope) -> anyhow::Result<Vec<DeletedCluster>> {
     // A Purpose can keep its Clusters in another namespace, which few users can read.
     let listed = match listing::all::<Cluster>(&scope.platform, None).await {
         Err(ListError::Forbidden(_)) => listing::all(&scope.platform, Some(&scope.namespace)).await,
         listed => listed,
     };
-    let deleted = listed.iter().flatten().filter_map(DeletedCluster::of);
-    deleted.filter(|it| it.request.namespace == scope.namespace).collect()
+    let clusters = match listed {
+        Ok(clusters) => clusters,
+        Err(ListError::Forbidden(_)) => Vec::new(),
+        Err(ListError::Failed(error)) => return Err(error),
+    };
+
+    let deleted = clusters.iter().filter_map(DeletedCluster::of);
+    Ok(deleted.filter(|it| it.request.namespace == scope.namespace).collect())
 }
 
 /// Deletes the data of a deleted cluster before its grace ends.
@@ -97,7 +103,7 @@ pub async fn end_grace(scope: &Scope, deleted: &DeletedCluster) -> Result<Deleti
     }
 
     // A member can write only requests, so one takes the cluster back and waives its grace.
-    let request = creation::undelete_to_delete(scope, name).await?;
+    let request = creation::undelete_to_delete(scope, deleted).await?;
     Ok(delete(scope, &request).await?)
 }
 

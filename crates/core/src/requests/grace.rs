@@ -10,6 +10,7 @@ use allotment_machinery::text::join_truncated;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 use super::aggregate::DEFAULT_IDLE_GRACE;
+use super::index::RequestIndex;
 use super::survival::is_retained;
 use super::undelete::{Release, can_be_undeleted};
 use crate::metadata::{annotation, has_finalizer};
@@ -36,7 +37,10 @@ pub struct DeletedCluster {
 
 impl DeletedCluster {
     pub fn of(cluster: &Cluster) -> Option<Self> {
-        let release = Release::of(cluster).filter(|_| can_be_undeleted(cluster))?;
+        if !can_be_undeleted(cluster) {
+            return None;
+        }
+        let release = Release::of(cluster)?;
         let [tenant] = &cluster.spec.tenants[..] else { return None };
 
         let is_kept = is_retained(cluster) || cluster.spec.deletion_policy != Some(DeletionPolicy::WhenIdle);
@@ -51,9 +55,22 @@ impl DeletedCluster {
         })
     }
 
-    /// Names the deleted clusters that fill a quota or a limit, and says how to free their room.
-    pub fn describe_all(deleted: &[DeletedCluster]) -> Option<String> {
-        let namespace = &deleted.first()?.request.namespace;
+    /// Returns whether the platform is going to erase the data. Otherwise it is retained.
+    pub fn is_in_grace(&self) -> bool {
+        self.deadline.is_some()
+    }
+}
+
+impl RequestIndex {
+    /// Names the deleted clusters of a namespace that count toward a quota or a limit, and says how to free their room.
+    pub fn describe_deleted_clusters(&self, namespace: &str, counts: impl Fn(&Cluster) -> bool) -> Option<String> {
+        let counted = self.deleted_in(namespace).into_iter().map(|candidate| candidate.cluster).filter(|it| counts(it));
+        let mut deleted: Vec<DeletedCluster> = counted.filter_map(DeletedCluster::of).collect();
+        if deleted.is_empty() {
+            return None;
+        }
+
+        deleted.sort();
         Some(format!(
             "deleted clusters count until their grace ends: {}; to end one now, run `allot delete cluster NAME -n \
              {namespace} --now`",
@@ -82,13 +99,17 @@ pub fn awaits_volume_report(cluster: &Cluster) -> bool {
     is_virtual && can_be_undeleted(cluster) && annotation(&cluster.metadata, HAS_VOLUMES).is_none()
 }
 
+/// Returns whether a released cluster has volumes. They count as present until the provider has looked.
+pub fn may_have_volumes(cluster: &Cluster) -> bool {
+    has_finalizer(&cluster.metadata, VIRTUAL_FINALIZER) && annotation(&cluster.metadata, HAS_VOLUMES) != Some("false")
+}
+
 fn grace(cluster: &Cluster) -> SignedDuration {
     let text = cluster.spec.idle_grace.as_deref().unwrap_or(DEFAULT_IDLE_GRACE);
 
-    // A Purpose can get its own grace after the deletion. Volumes count as present until the provider has looked.
+    // A Purpose can get its own grace after the deletion.
     let is_default = text == DEFAULT_IDLE_GRACE && Release::of(cluster).is_some_and(|it| it.extends_for_volumes);
-    let may_have_volumes = annotation(&cluster.metadata, HAS_VOLUMES) != Some("false");
-    if is_default && may_have_volumes {
+    if is_default && may_have_volumes(cluster) {
         return VOLUME_GRACE;
     }
     text.parse::<Duration>().map_or(FALLBACK_GRACE, |grace| SignedDuration::from_nanos(grace.as_nanos().max(0)))
@@ -115,6 +136,7 @@ mod tests {
                 "extendsForVolumes": extends});
             let mut cluster = Cluster::new("dev", Default::default());
             cluster.spec.idle_grace = Some(idle_grace.to_owned());
+            cluster.metadata.finalizers = Some(vec![VIRTUAL_FINALIZER.to_owned()]);
             let annotations = cluster.metadata.annotations.get_or_insert_default();
             annotations.insert(DELETED_REQUEST.to_owned(), release.to_string());
             annotations.extend(has_volumes.map(|report| (HAS_VOLUMES.to_owned(), report.to_owned())));

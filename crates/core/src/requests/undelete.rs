@@ -17,7 +17,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::aggregate::Aggregated;
-use super::grace::DeletedCluster;
 use super::index::{RequestIndex, is_provisioned, running_version};
 use super::released::waives_idle_grace;
 use super::request::patch_tenants;
@@ -38,7 +37,7 @@ const MAX_NAMES: usize = 10;
 const MAX_LABELS: usize = 256;
 const REVOCATION_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// What a Cluster remembers of its deleted request.
+/// The record of a deleted request, which its Cluster keeps.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Release {
@@ -58,7 +57,7 @@ pub(super) struct Release {
     pub(super) extends_for_volumes: bool,
 }
 
-/// What an undelete takes over from a deleted request.
+/// The parts of a deleted request that an undelete takes over.
 #[derive(Clone, Debug)]
 pub struct FormerRequest {
     pub spec: ClusterRequestSpec,
@@ -73,10 +72,10 @@ struct Owner {
 }
 
 /// A Cluster that can be given back.
-struct Candidate<'a> {
+pub(super) struct Candidate<'a> {
     /// The name of its deleted request.
     name: &'a str,
-    cluster: &'a Cluster,
+    pub(super) cluster: &'a Cluster,
     release: Release,
 }
 
@@ -94,15 +93,6 @@ impl RequestIndex {
     pub fn former_request(&self, deleted: &ObjectKey) -> Result<FormerRequest, String> {
         let Release { spec, labels, .. } = self.find_deleted(deleted)?.release;
         Ok(FormerRequest { spec, labels })
-    }
-
-    /// Returns the deleted clusters of a namespace that `is_selected` accepts, by name.
-    pub fn deleted_clusters(&self, namespace: &str, is_selected: impl Fn(&Cluster) -> bool) -> Vec<DeletedCluster> {
-        let clusters = self.deleted_in(namespace).into_iter().map(|candidate| candidate.cluster);
-        let mut deleted: Vec<DeletedCluster> =
-            clusters.filter(|it| is_selected(it)).filter_map(DeletedCluster::of).collect();
-        deleted.sort();
-        deleted
     }
 
     /// Returns the record that the release of a request leaves on its Cluster, if the Cluster can be given back.
@@ -232,9 +222,14 @@ impl RequestIndex {
         Some((max.saturating_sub(used), purpose))
     }
 
-    /// Returns the Cluster that a request with this key has released last.
+    /// Returns the released Cluster with this name, or else the one that a request with this name has released last.
     fn find_deleted(&self, deleted: &ObjectKey) -> Result<Candidate<'_>, String> {
         let mut candidates = self.deleted_in(&deleted.namespace);
+        let is_named = |candidate: &Candidate<'_>| candidate.cluster.metadata.name.as_ref() == Some(&deleted.name);
+        if let Some(position) = candidates.iter().position(is_named) {
+            return Ok(candidates.swap_remove(position));
+        }
+
         candidates.retain(|candidate| candidate.name == deleted.name);
         candidates.into_iter().max_by_key(|candidate| candidate.release.deleted_at).ok_or_else(|| {
             format!(
@@ -247,7 +242,7 @@ impl RequestIndex {
     }
 
     /// Returns the Clusters that a namespace can get back.
-    fn deleted_in(&self, namespace: &str) -> Vec<Candidate<'_>> {
+    pub(super) fn deleted_in(&self, namespace: &str) -> Vec<Candidate<'_>> {
         let owner = self.owner_of(namespace);
         let mut candidates = Vec::new();
         for cluster in self.clusters_released_by(namespace).iter().filter_map(|key| self.cluster(key)) {

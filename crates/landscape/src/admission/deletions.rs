@@ -5,13 +5,12 @@ use std::time::Duration;
 
 use allotment_admission::Denial;
 use allotment_api::catalog::{DELETION_CONFIRMATION, GROUP};
-use allotment_api::hosts::HAS_VOLUMES;
 use allotment_api::names::{FORCE_DELETE, IDLE_SINCE};
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterSnapshot, DeletionPolicy};
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_core::metadata::annotation;
-use allotment_core::requests::{awaits_volume_report, can_be_undeleted, is_retained};
+use allotment_core::requests::{awaits_volume_report, can_be_undeleted, is_retained, may_have_volumes};
 use allotment_fields::Fields as _;
 use allotment_framework::{ObjectKey, get_metadata};
 use allotment_machinery::text::join_truncated;
@@ -82,27 +81,38 @@ impl Deletions {
             return Ok(Some(format!("it still has clusters or snapshots; delete them first with {commands}")));
         }
 
-        Ok(describe_released(namespace, &self.list_released(client, namespace).await?))
+        Ok(describe_released(namespace, &self.wait_for_released(client, namespace).await?))
     }
 
-    /// Returns the Clusters in a namespace, and its retained ones elsewhere.
-    async fn list_released(&self, client: &Client, namespace: &str) -> Result<Vec<Cluster>, LookupError> {
-        let api = Api::<Cluster>::namespaced(client.clone(), namespace);
+    /// Waits until the platform has looked at the team's released Clusters, and returns them.
+    async fn wait_for_released(&self, client: &Client, namespace: &str) -> Result<Vec<Cluster>, LookupError> {
         let deadline = Instant::now() + IDLE_TIMEOUT;
-        let mut clusters = loop {
-            let listed = api.list(&ListParams::default()).await.map_err(failed("its Clusters"))?.items;
-            let is_settled = !listed.iter().any(|cluster| is_in_use(cluster) || awaits_volume_report(cluster));
+        loop {
+            let clusters = self.list_released(client, namespace).await?;
+            let is_settled = !clusters.iter().any(|cluster| is_in_use(cluster) || awaits_volume_report(cluster));
             if is_settled || Instant::now() >= deadline {
-                break listed;
+                return Ok(clusters);
             }
             sleep(IDLE_POLL_INTERVAL).await;
-        };
+        }
+    }
 
+    /// Returns the Clusters in a namespace, and those elsewhere that keep data for it.
+    async fn list_released(&self, client: &Client, namespace: &str) -> Result<Vec<Cluster>, LookupError> {
+        let api = Api::<Cluster>::namespaced(client.clone(), namespace);
+        let mut clusters = api.list(&ListParams::default()).await.map_err(failed("its Clusters"))?.items;
+
+        // A Cluster elsewhere outlasts the team, but no later team can undelete it.
         let controllers = self.0.controllers.with_complete_index().ok_or(LookupError::NoClient)?;
         let released = controllers.with_index(|index| index.clusters_released_by(namespace));
         let elsewhere =
             released.iter().filter(|key| key.namespace != namespace).filter_map(|key| controllers.cluster(key));
-        clusters.extend(elsewhere.filter(|it| is_dedicated(it) && is_retained(it)).map(|it| (*it).clone()));
+        for cluster in elsewhere.filter(|it| is_dedicated(it)) {
+            if is_retained(&cluster) || has_volumes_in_grace(&cluster) {
+                clusters.push((*cluster).clone());
+            }
+        }
+
         clusters.retain(|cluster| cluster.metadata.deletion_timestamp.is_none());
         Ok(clusters)
     }
@@ -157,16 +167,23 @@ fn describe_released(namespace: &str, clusters: &[Cluster]) -> Option<String> {
         ));
     }
 
-    let has_volumes = |it: &&Cluster| can_be_undeleted(it) && annotation(&it.metadata, HAS_VOLUMES) == Some("true");
-    let in_grace: Vec<String> = clusters.iter().filter(has_volumes).map(describe).collect();
+    let in_grace: Vec<&Cluster> = clusters.iter().filter(|it| has_volumes_in_grace(it)).collect();
     if in_grace.is_empty() {
         return None;
     }
+
+    // A team cannot see its Clusters in the namespace of a Purpose.
+    let are_visible = in_grace.iter().all(|it| it.metadata.namespace.as_deref() == Some(namespace));
+    let action = if are_visible { "run" } else { "ask an administrator to run" };
     Some(format!(
-        "it would delete the volumes of {} before their grace ends; wait for that, or run `allot delete cluster NAME -n \
-         {namespace} --now`",
-        join_truncated(&in_grace, MAX_NAMES)
+        "it would delete the volumes of {} before their grace ends; wait for that, or {action} `allot delete cluster \
+         NAME -n {namespace} --now`",
+        join_truncated(in_grace.into_iter().map(describe), MAX_NAMES)
     ))
+}
+
+fn has_volumes_in_grace(cluster: &Cluster) -> bool {
+    can_be_undeleted(cluster) && may_have_volumes(cluster)
 }
 
 /// Returns whether a Cluster that would be deleted when idle has access, or has only just been released.
@@ -187,5 +204,29 @@ fn describe(cluster: &Cluster) -> String {
     match cluster.spec.tenants.last() {
         Some(tenant) => format!("{} (Cluster {key})", tenant.name),
         None => format!("Cluster {key}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use allotment_api::hosts::{FINALIZER, HAS_VOLUMES};
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn volumes_block_a_team_until_the_provider_has_reported_that_there_are_none() {
+        for (report, is_refused) in [(None, true), (Some("true"), true), (Some("false"), false)] {
+            let annotations =
+                json!({IDLE_SINCE: "2027-01-01T00:00:00Z", "cluster.openmcp.cloud/deleted-request": "{}"});
+            let metadata =
+                json!({"name": "dev", "namespace": "shop", "finalizers": [FINALIZER], "annotations": annotations});
+            let mut cluster = Cluster::new("dev", Default::default());
+            cluster.metadata = serde_json::from_value(metadata).unwrap();
+            cluster.spec.deletion_policy = Some(DeletionPolicy::WhenIdle);
+            cluster.annotations_mut().extend(report.map(|it| (HAS_VOLUMES.to_owned(), it.to_owned())));
+
+            assert_eq!(describe_released("shop", &[cluster]).is_some(), is_refused, "{report:?}");
+        }
     }
 }

@@ -11,7 +11,7 @@ use allotment_api::requests::{ClusterRequest, Purpose};
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_controllers::MOVED_FROM;
-use allotment_core::requests::{DELETE_RELEASED, DeletedCluster, NamespaceUsage, Object, RequestIndex};
+use allotment_core::requests::{DELETE_RELEASED, NamespaceUsage, Object, RequestIndex};
 use allotment_fields::Fields as _;
 use allotment_machinery::json::Value;
 use allotment_macros::async_impl;
@@ -89,9 +89,8 @@ impl RequestLimits {
 
     fn describe_deleted(&self, namespace: &str, purpose: &String) -> Option<String> {
         let controllers = self.context.controllers.with_complete_index()?;
-        let deleted =
-            controllers.with_index(|it| it.deleted_clusters(namespace, |it| it.spec.purposes.contains(purpose)));
-        DeletedCluster::describe_all(&deleted)
+        controllers
+            .with_index(|index| index.describe_deleted_clusters(namespace, |it| it.spec.purposes.contains(purpose)))
     }
 
     /// Claims room under the limits of the Purposes that a tenant adds to a request. Returns the denial if it has none.

@@ -63,15 +63,13 @@ async fn delete_existing(scope: &Scope, mut request: ClusterRequest, arguments: 
 
 /// With `--now`, ends the grace of the clusters that were deleted under this name.
 async fn delete_missing(scope: &Scope, name: &str, arguments: &DeleteCluster) -> Outcome {
-    let mut in_grace = if arguments.now { list_deleted(scope).await } else { Vec::new() };
-    in_grace.retain(|deleted| deleted.request.name == name && deleted.deadline.is_some());
+    let mut in_grace = if arguments.now { list_deleted(scope).await? } else { Vec::new() };
+    in_grace.retain(|deleted| deleted.request.name == name && deleted.is_in_grace());
     if in_grace.is_empty() {
         note(&format!("warning: {}", scope.describe_missing(name).await));
     }
 
-    // An undelete takes the newest one.
-    in_grace.sort();
-    for deleted in in_grace.iter().rev() {
+    for deleted in &in_grace {
         if !arguments.yes {
             confirm_owner(scope, name, deleted.creator.as_ref()).await?;
         }

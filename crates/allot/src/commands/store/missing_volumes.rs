@@ -27,9 +27,10 @@ impl MissingVolumes {
 
     /// Records one object of the backup.
     pub(super) fn observe(&mut self, tenant: &Tenant, entry: &Entry) {
-        let Some((plural, GROUP)) = entry.resource.as_str().split_once('.').filter(|_| tenant.is_platform()) else {
+        if !tenant.is_platform() {
             return;
-        };
+        }
+        let Some((plural, GROUP)) = entry.resource.as_str().split_once('.') else { return };
         match plural {
             "clusters" => serde_json::from_slice(&entry.body()).iter().for_each(|it| self.add_cluster(it)),
             "clustersnapshots" => serde_json::from_slice(&entry.body()).iter().for_each(|it| self.add_snapshot(it)),

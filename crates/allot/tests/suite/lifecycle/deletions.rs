@@ -140,6 +140,33 @@ async fn deleted_cluster_is_named_where_it_is_in_the_way_and_a_member_ends_its_g
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn end_of_a_grace_spares_a_newer_namesake_whose_volumes_keep_the_team() {
+    kube_apiserver_in_soak!();
+    let fixture = Fixture::new().await;
+    let (host, admin) = (Host::add(&fixture, "lab").await, admin(&fixture).await);
+    add_purpose(&admin, "apart", json!({"namespace": "allot-clusters"})).await;
+    let jane = fixture.member("jane", "--team shop");
+    jane.can("create cluster dev", "Created");
+    let older = cluster_of(&admin, "dev").await;
+    jane.can("delete cluster dev", "Deleted cluster dev");
+    // Deletions are ordered by whole seconds.
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+
+    // A member cannot see this Cluster.
+    run_database(&jane.cluster("dev --pods --purpose apart").await).await;
+    let volumes = host.volumes().await;
+    jane.can("delete cluster dev", "Deleted cluster dev");
+
+    jane.can("delete cluster dev --now", "cluster dev");
+    let older = json!({"apiVersion": API_VERSION, "kind": "Cluster", "metadata": older["metadata"]});
+    admin.wait_for(&older, Value::is_null).await;
+    fixture.operate_until("delete team shop", 1, "the volumes of dev (Cluster allot-clusters/apart-").await;
+    jane.can("undelete cluster dev", "Undeleted");
+    wait_for_phase(&jane.connect("dev").await, "db-0", "Running").await;
+    assert_eq!(host.volumes().await, volumes);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn undelete_obeys_the_quota_and_the_lifetime_and_serves_no_later_team() {
     kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;

@@ -5,7 +5,6 @@ use allotment_api::requests::Cluster;
 
 use super::Search;
 use crate::api_groups::placement_obstacle;
-use crate::requests::DeletedCluster;
 use crate::requests::findings::{Audience, Findings};
 use crate::requests::index::RequestIndex;
 
@@ -72,7 +71,7 @@ impl RequestIndex {
 
     /// Ends the message about a limit with the namespace's deleted clusters that count toward it.
     fn describe_deleted_holders(&self, namespace: &str, counts: impl Fn(&Cluster) -> bool) -> String {
-        let described = DeletedCluster::describe_all(&self.deleted_clusters(namespace, counts));
+        let described = self.describe_deleted_clusters(namespace, counts);
         described.map(|text| format!("; {text}")).unwrap_or_default()
     }
 
