@@ -21,6 +21,8 @@ _AGE = re.compile(r"(?:\d+[smhdy]){1,2}")
 _MARK_OR_GAP = re.compile(rf"({VARIABLE_TEXT}| {{2,}})")
 # kubectl prints the rejection of an invalid object without the word "error".
 _ERROR = re.compile(r"(?i:error)|The \w+ .+ is invalid")
+# `kubectl wait` sometimes logs that it has ended its own watch.
+_CANCELLED_WATCH = re.compile(r'I\d{4} .* "Warning: watch ended with error" .*context canceled')
 
 
 @dataclass(frozen=True)
@@ -38,7 +40,7 @@ class Step:
         """Returns a report if the result is not the one that the page shows. A timeout has no exit code."""
         if exit_code is None:
             return self._report("the command timed out", output)
-        printed = [line.rstrip() for line in output.splitlines()]
+        printed = [line.rstrip() for line in output.splitlines() if not _CANCELLED_WATCH.match(line)]
         if exit_code != 0 and not any(_ERROR.match(line) for line in self.shown):
             return self._report(f"the command exited with {exit_code}, but the page shows no error", output)
         difference = _find_difference(list(_compile(self.shown)), printed)
