@@ -2,6 +2,7 @@
 //!
 //! A node [with volumes](SimulatedNode::with_volumes) also runs the commands of transfer Pods for real.
 
+mod changes;
 mod container;
 mod exec;
 mod gateway;
@@ -10,7 +11,6 @@ mod transfer_pods;
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{ListParams, Patch, PatchParams, PostParams};
@@ -18,6 +18,7 @@ use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
 use tokio::task::JoinSet;
 
+pub use self::changes::Changes;
 use self::gateway::Gateway;
 pub use self::storage::{Stall, Storage, Volume};
 
@@ -45,10 +46,11 @@ impl SimulatedNode {
         Api::all(host.clone()).create(&PostParams::default(), &node).await.expect("the host accepts the Node");
         let mut tasks = JoinSet::new();
         tasks.spawn(async move {
+            let mut changes = Changes::watch(&host);
             loop {
                 // The host is unavailable while its platform restarts.
                 let _ = finish_probes(&host).await;
-                tokio::time::sleep(Duration::from_millis(200)).await;
+                changes.wait().await;
             }
         });
         SimulatedNode { tasks, storage: None }
@@ -68,9 +70,10 @@ impl SimulatedNode {
         let mut node = SimulatedNode::start(host.clone()).await;
         node.tasks.spawn(gateway.listen(kubeconfig).await.expect("the gateway listens"));
         node.tasks.spawn(async move {
+            let mut changes = Changes::watch(&host);
             loop {
                 let _ = transfer_pods::start_pending(&host).await;
-                tokio::time::sleep(Duration::from_millis(50)).await;
+                changes.wait().await;
             }
         });
         node.storage = Some(storage);

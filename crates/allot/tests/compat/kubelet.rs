@@ -1,8 +1,7 @@
 //! Stands in for the scheduler, the kubelet and the provisioner of a recorded host, which is a logical cluster.
 
-use std::time::Duration;
-
 use allotment_fields::Fields as _;
+use allotment_testkit::simulated_node::Changes;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::api::{ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt as _};
@@ -15,7 +14,6 @@ use crate::objects::get;
 const TENANT_LABEL: &str = "virtual.allotment.dev/namespace";
 /// The name of the Node that a `SimulatedNode` creates.
 const NODE_NAME: &str = "simulated";
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A task that binds claims and reports tenants' Pods as ready, until it is dropped.
 pub(crate) struct Kubelet(JoinHandle<()>);
@@ -23,11 +21,12 @@ pub(crate) struct Kubelet(JoinHandle<()>);
 impl Kubelet {
     pub(crate) fn start(host: Client) -> Self {
         Kubelet(tokio::spawn(async move {
+            let mut changes = Changes::watch(&host);
             loop {
                 // The platform can delete an object at any time. The next round continues with the others.
                 let _ = bind_claims(&host).await;
                 let _ = start_pods(&host).await;
-                tokio::time::sleep(POLL_INTERVAL).await;
+                changes.wait().await;
             }
         }))
     }

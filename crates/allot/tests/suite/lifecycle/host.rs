@@ -1,9 +1,8 @@
 //! A simulated host that binds claims, and starts and stops Pods.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use allotment_testkit::simulated_node::{SimulatedNode, Storage, Volume};
+use allotment_testkit::simulated_node::{Changes, SimulatedNode, Storage, Volume};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::api::{ListParams, Patch, PatchParams, PostParams};
@@ -106,19 +105,21 @@ fn is_own(image: &Value) -> bool {
 }
 
 async fn run_kubelet(host: Client, started: Arc<Mutex<Vec<String>>>) {
+    let mut changes = Changes::watch(&host);
     loop {
         // The host is unavailable while its platform restarts.
         let _ = bind_claims(&host).await;
         let _ = sync_pods(&host, &mut *started.lock().await).await;
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        changes.wait().await;
     }
 }
 
 /// Binds the claims of a host that runs no tenant's Pod.
 pub(crate) async fn run_binder(host: Client) {
+    let mut changes = Changes::watch(&host);
     loop {
         let _ = bind_claims(&host).await;
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        changes.wait().await;
     }
 }
 
