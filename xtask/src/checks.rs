@@ -47,7 +47,7 @@ impl Check {
 type Task = (&'static str, Weight, &'static [&'static str], &'static [Requirement]);
 
 /// The checks that lint or build, or that download into Go's module cache.
-const BUILD_TASKS: [Task; 10] = [
+const BUILD_TASKS: [Task; 9] = [
     ("Go lints", Weight::Background, &["check", "go-lints"], &[Go]),
     ("JavaScript lints", Weight::Background, &["check", "javascript-lints"], &[Nodejs]),
     ("Python lints", Weight::Background, &["check", "python-lints"], &[Clients]),
@@ -55,7 +55,6 @@ const BUILD_TASKS: [Task; 10] = [
     ("workflow lints", Weight::Normal, &["actionlint"], &[ReleaseLinters]),
     ("licenses and sources", Weight::Normal, &["deny"], &[ReleaseLinters]),
     ("book", Weight::Normal, &["book"], &[Mdbook]),
-    ("packaged files", Weight::Normal, &["check", "packaged-files"], &[]),
     ("generated files", Weight::Normal, &["generate", "types", "--check"], &[Go]),
     ("openapi", Weight::Normal, &["openapi"], &[Clients, Go]),
 ];

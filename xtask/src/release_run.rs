@@ -27,7 +27,7 @@ pub(crate) enum Part {
     Keycloak,
     /// Each benchmark at a hundredth of its size, in a release build
     Benchmarks,
-    /// Runs rustdoc, lets Cargo verify each package, and installs from a git URL
+    /// Runs rustdoc, checks the files of each package, lets Cargo verify it, and installs from a git URL
     Packages,
     /// Local nodes and the test node on cgroup v2, in a virtual machine
     CgroupV2,
@@ -42,7 +42,11 @@ pub(crate) fn jobs(part: Part, tests: &[Test]) -> Result<Vec<Job>> {
         Part::Versions => version_jobs(tests)?,
         Part::Keycloak => vec![task("keycloak", Weight::Core, &["keycloak"])?.needs(&[Browser]).keep_user()],
         Part::Benchmarks => bench::trial_jobs()?,
-        Part::Packages => vec![checks::rustdoc(), compiling_task("package", &["package", "--thorough"])?],
+        Part::Packages => vec![
+            checks::rustdoc(),
+            compiling_task("packaged files", &["check", "packaged-files"])?,
+            compiling_task("package", &["package", "--thorough"])?,
+        ],
         Part::CgroupV2 => vec![task("cgroup-v2", Weight::Core, &["cgroup-v2"])?.lock("node").needs(&[Kubelet])],
         Part::OtherMachines => {
             let job = task("other machines", Weight::Core, &["other-machines"])?;
