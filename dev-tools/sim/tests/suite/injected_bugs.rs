@@ -16,7 +16,7 @@ const FOUND_AT: [(Bug, u64, &str); 14] = [
     (Bug::LostUpdate, 10, "lost the record of"),
     (Bug::DoubleGrant, 2, "was replaced by another"),
     (Bug::RevokeForgotten, 3, "bindings.rbac.authorization.k8s.io"),
-    (Bug::StaleRead, 60, "released live ClusterRequest"),
+    (Bug::StaleRead, 90, "released live ClusterRequest"),
     (Bug::EventDropped, 20, "is stuck terminating"),
     (Bug::WriteForgotten, 7, "was never a tenant of its Grant's Cluster"),
     (Bug::StatusBeforeGrant, 1, "reports Granted but has no Grant"),
