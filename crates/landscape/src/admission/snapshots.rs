@@ -18,7 +18,7 @@ use allotment_core::metadata::has_finalizer;
 use allotment_core::requests::{FILLING, Filling, Object, RequestIndex};
 use allotment_core::snapshots::check_source;
 use allotment_core::snapshots::signatures::{copy_message, offer_message, take_message, use_message};
-use allotment_core::snapshots::volumes::warn_of_empty_claims;
+use allotment_core::snapshots::volumes::{DATA_INDEX, warn_of_empty_claims};
 use allotment_core::write::ObjectKey;
 use allotment_fields::Fields as _;
 use allotment_machinery::text::join_truncated;
@@ -194,8 +194,8 @@ impl SnapshotAdmission {
         let state = with_timeout(read_source(self.client()?, source)).await?;
         let cluster = check_source(&state, source, &request.user.groups).map_err(deny)?;
         let is_virtual = has_finalizer(&cluster.metadata, hosts::FINALIZER);
-        if is_virtual && !request.object.has("spec.withVolumes") {
-            self.check_no_data(request, cluster).await?;
+        if is_virtual {
+            self.check_volume_choice(request, cluster).await?;
         }
         if request.object.flag("spec.withVolumes") && !is_virtual {
             let message = format!(
@@ -209,20 +209,30 @@ impl SnapshotAdmission {
         Ok(Approval { mark: Some((ClusterSnapshot::SOURCE_UID, uid)), message, ..Approval::default() })
     }
 
-    /// Refuses a snapshot that would omit the data of claims although nobody has chosen that.
-    async fn check_no_data(&self, request: &AdmissionRequest<'_>, cluster: &Cluster) -> Result<(), ApiError> {
-        let (store, tenant) = self.0.objects_of(cluster)?;
-        let claims =
-            claims_with_data(store, &tenant).await.map_err(|error| ApiError::unavailable(error.to_string()))?;
-        if claims.is_empty() {
+    /// Refuses a snapshot that would omit or drop the data of claims although nobody has chosen that.
+    async fn check_volume_choice(&self, request: &AdmissionRequest<'_>, cluster: &Cluster) -> Result<(), ApiError> {
+        let has_choice = request.object.has("spec.withVolumes");
+        let replaces_data = request.object.flag("spec.withVolumes") && annotation(request.old, DATA_INDEX).is_some();
+        if has_choice && !replaces_data {
             return Ok(());
         }
 
-        let message = format!(
-            "spec.withVolumes: the snapshot would lack the data of the claims {}; to copy it, pass --with-volumes \
-             (withVolumes: true), and to leave it out, --without-volumes (withVolumes: false)",
-            join_truncated(&claims, MAX_NAMED_CLAIMS)
-        );
+        let (store, tenant) = self.0.objects_of(cluster)?;
+        let claims =
+            claims_with_data(store, &tenant).await.map_err(|error| ApiError::unavailable(error.to_string()))?;
+        let message = match (replaces_data, claims.is_empty()) {
+            (true, true) => {
+                "spec.withVolumes: no claim of the cluster has a volume, so this replacement would delete the \
+                             snapshot's data; to accept that, pass --without-volumes (withVolumes: false)"
+                    .to_owned()
+            }
+            (false, false) => format!(
+                "spec.withVolumes: the snapshot would lack the data of the claims {}; to copy it, pass --with-volumes \
+                 (withVolumes: true), and to leave it out, --without-volumes (withVolumes: false)",
+                join_truncated(&claims, MAX_NAMED_CLAIMS)
+            ),
+            _ => return Ok(()),
+        };
         Err(denial_error(Denial::Forbidden(message), request))
     }
 

@@ -186,6 +186,9 @@ async fn cancelled_or_failed_version_lets_the_pods_return_and_keeps_the_earlier_
 
     jane.can(TAKE, "Its volumes have 1Mi from 1 claim");
     jane.cannot("create snapshot golden --cluster dev --replace", "pass --with-volumes");
+    jane.can("create cluster empty --pods", "Created");
+    jane.cannot("create snapshot golden --cluster empty --replace --with-volumes", "would delete the snapshot's data");
+    jane.can("delete cluster empty --now", "cluster empty");
     volume.write("rows", "second");
     host.storage().set_full(true);
     jane.sees(&format!("{TAKE} --replace"), "was not replaced: claim default/data-db-0").await;
