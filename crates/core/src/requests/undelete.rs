@@ -62,6 +62,7 @@ pub(super) struct Release {
 pub struct FormerRequest {
     pub spec: ClusterRequestSpec,
     pub labels: BTreeMap<String, String>,
+    pub creator: Option<String>,
 }
 
 /// The UIDs of a namespace and of its Project. A later one with the same name has another.
@@ -91,8 +92,8 @@ impl RequestIndex {
     /// # Errors
     /// Explains that there is no such cluster.
     pub fn former_request(&self, deleted: &ObjectKey) -> Result<FormerRequest, String> {
-        let Release { spec, labels, .. } = self.find_deleted(deleted)?.release;
-        Ok(FormerRequest { spec, labels })
+        let Release { spec, labels, creator, .. } = self.find_deleted(deleted)?.release;
+        Ok(FormerRequest { spec, labels, creator })
     }
 
     /// Returns the record that the release of a request leaves on its Cluster, if the Cluster can be given back.

@@ -9,6 +9,7 @@ use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProces
 use allotment_apiserver::status::ApiError;
 use allotment_core::requests::RequestIndex;
 use allotment_fields::Fields as _;
+use allotment_framework::ObjectKey;
 use allotment_machinery::json::Value;
 use allotment_macros::async_impl;
 
@@ -34,10 +35,10 @@ impl InProcessAdmission for RequestDefaults {
             return Ok(Vec::new());
         }
         let creator = match request.operation {
-            AdmissionOperation::Create => Some(request.user.name.as_str()),
-            _ => annotation(request.old, CREATED_BY),
+            AdmissionOperation::Create => self.former_creator(request).or_else(|| Some(request.user.name.clone())),
+            _ => annotation(request.old, CREATED_BY).map(str::to_owned),
         };
-        set_annotation(request.object, CREATED_BY, creator.map(str::to_owned));
+        set_annotation(request.object, CREATED_BY, creator);
         if request.resource == CLUSTER_REQUESTS
             && request.object.list("spec.purposes").is_empty()
             && let Some(purposes) = self.default_purposes(request)
@@ -60,6 +61,13 @@ impl InProcessAdmission for RequestDefaults {
 }
 
 impl RequestDefaults {
+    /// Returns the creator of the cluster that a new request undeletes, so that the cluster stays theirs.
+    fn former_creator(&self, request: &AdmissionRequest<'_>) -> Option<String> {
+        let deleted = ObjectKey::new(request.namespace, request.object.field("spec.undelete.name").as_str()?);
+        let controllers = self.0.controllers.with_complete_index()?;
+        controllers.with_index(|index| index.former_request(&deleted)).ok()?.creator
+    }
+
     fn default_purposes(&self, request: &AdmissionRequest<'_>) -> Option<Value> {
         let of_team = |index: &RequestIndex| index.team_in(request.namespace)?.project.spec.default_purpose.clone();
         let default = self.0.controllers.with_complete_index()?.with_index(of_team)?;
