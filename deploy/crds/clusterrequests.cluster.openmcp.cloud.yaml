@@ -239,7 +239,7 @@ spec:
                 maxItems: 64
                 type: array
               undelete:
-                description: The deleted ClusterRequest of this namespace whose logical or virtual cluster the request takes over, with its data. If `purposes` is empty, the request gets the settings and the labels of the deleted one.
+                description: The deleted ClusterRequest of this namespace whose logical or virtual cluster the request takes over, with its data. If several had the name, the newest counts, and the name of its Cluster selects another. If `purposes` is empty, the request gets the settings and the labels of the deleted one.
                 nullable: true
                 properties:
                   name:

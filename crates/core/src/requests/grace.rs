@@ -18,8 +18,8 @@ use crate::write::ObjectKey;
 
 /// The default grace of a cluster with volumes. Five minutes would be too short to notice the loss of a database.
 pub const VOLUME_GRACE: SignedDuration = SignedDuration::from_hours(24);
-/// Replaces an `idleGrace` that does not parse.
-const FALLBACK_GRACE: SignedDuration = SignedDuration::from_mins(5);
+/// The default grace, which also replaces an `idleGrace` that does not parse.
+const SHORT_GRACE: SignedDuration = SignedDuration::from_mins(5);
 /// The most deleted clusters that a message names.
 const MAX_NAMES: usize = 10;
 
@@ -58,6 +58,17 @@ impl DeletedCluster {
     /// Returns whether the platform is going to erase the data. Otherwise it is retained.
     pub fn is_in_grace(&self) -> bool {
         self.deadline.is_some()
+    }
+
+    /// Returns whether `name` is that of the deleted request or of its Cluster.
+    pub fn has_name(&self, name: &str) -> bool {
+        self.request.name == name || self.cluster.name == name
+    }
+
+    /// Tells the cluster from others with its name, as in `cluster dev of jane, deleted at TIME`.
+    pub fn describe_origin(&self) -> String {
+        let creator = self.creator.as_ref().map(|creator| format!(" of {creator}")).unwrap_or_default();
+        format!("cluster {}{creator}, deleted at {}", self.request.name, self.deleted_at)
     }
 }
 
@@ -104,6 +115,11 @@ pub fn may_have_volumes(cluster: &Cluster) -> bool {
     has_finalizer(&cluster.metadata, VIRTUAL_FINALIZER) && annotation(&cluster.metadata, HAS_VOLUMES) != Some("false")
 }
 
+/// Returns whether a deleted cluster has volumes in their grace, or a grace that its Purpose has made longer.
+pub fn has_long_grace(cluster: &Cluster) -> bool {
+    can_be_undeleted(cluster) && (may_have_volumes(cluster) || grace(cluster) > SHORT_GRACE)
+}
+
 fn grace(cluster: &Cluster) -> SignedDuration {
     let text = cluster.spec.idle_grace.as_deref().unwrap_or(DEFAULT_IDLE_GRACE);
 
@@ -112,7 +128,7 @@ fn grace(cluster: &Cluster) -> SignedDuration {
     if is_default && may_have_volumes(cluster) {
         return VOLUME_GRACE;
     }
-    text.parse::<Duration>().map_or(FALLBACK_GRACE, |grace| SignedDuration::from_nanos(grace.as_nanos().max(0)))
+    text.parse::<Duration>().map_or(SHORT_GRACE, |grace| SignedDuration::from_nanos(grace.as_nanos().max(0)))
 }
 
 #[cfg(test)]

@@ -61,7 +61,7 @@ pub use expressions::{Constancy, Equivalences, Expression};
 pub use filling::{FILLING, Filling};
 pub use findings::Findings;
 pub use forecast::{Forecast, forecast, forecast_with_all_findings};
-pub use grace::{DeletedCluster, VOLUME_GRACE, awaits_volume_report, end_of_grace, may_have_volumes};
+pub use grace::{DeletedCluster, VOLUME_GRACE, awaits_volume_report, end_of_grace, has_long_grace, may_have_volumes};
 pub(crate) use index::live_tenants;
 pub use index::{
     DirtyKeys, MAX_TENANT_RECORDS, Object, ObjectKind, RequestIndex, TeamEntry, is_closed_to_others, is_provisioned,

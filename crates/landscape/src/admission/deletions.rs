@@ -10,7 +10,7 @@ use allotment_api::requests::{Cluster, ClusterRequest, ClusterSnapshot, Deletion
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_core::metadata::annotation;
-use allotment_core::requests::{awaits_volume_report, can_be_undeleted, is_retained, may_have_volumes};
+use allotment_core::requests::{awaits_volume_report, has_long_grace, is_retained};
 use allotment_fields::Fields as _;
 use allotment_framework::{ObjectKey, get_metadata};
 use allotment_machinery::text::join_truncated;
@@ -37,13 +37,17 @@ pub(crate) struct Deletions(pub(crate) Arc<Context>);
 #[async_impl]
 impl InProcessAdmission for Deletions {
     fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
-        group == GROUP && matches!(resource, "shoots" | "projects" | "projectgroups")
+        matches!((group, resource), (GROUP, "shoots" | "projects" | "projectgroups") | ("", "namespaces"))
     }
 
     async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
         let starts_deletion =
             request.operation == AdmissionOperation::Delete && !request.old.has("metadata.deletionTimestamp");
         if !starts_deletion || self.0.config.is_own(&caller(request.user)) {
+            return Ok(Vec::new());
+        }
+
+        if request.resource == "namespaces" && !self.is_team_namespace(request.old.text("metadata.name")) {
             return Ok(Vec::new());
         }
 
@@ -60,9 +64,15 @@ impl InProcessAdmission for Deletions {
 }
 
 impl Deletions {
-    /// Describes what the deletion of a Project or a ProjectGroup would take with it.
+    fn is_team_namespace(&self, name: &str) -> bool {
+        let Some(controllers) = self.0.controllers.with_complete_index() else { return false };
+        controllers.with_index(|index| index.team_in(name).is_some())
+    }
+
+    /// Describes the data that the deletion of a Project, a ProjectGroup or a team's namespace would destroy.
     async fn check_team(&self, client: &Client, request: &AdmissionRequest<'_>) -> Result<Option<String>, LookupError> {
-        let namespace = request.old.text("spec.namespace");
+        let namespace =
+            request.old.text(if request.resource == "namespaces" { "metadata.name" } else { "spec.namespace" });
         if namespace.is_empty() || is_forced_by_administrator(client, request).await? {
             return Ok(None);
         }
@@ -108,7 +118,7 @@ impl Deletions {
         let elsewhere =
             released.iter().filter(|key| key.namespace != namespace).filter_map(|key| controllers.cluster(key));
         for cluster in elsewhere.filter(|it| is_dedicated(it)) {
-            if is_retained(&cluster) || has_volumes_in_grace(&cluster) {
+            if is_retained(&cluster) || has_long_grace(&cluster) {
                 clusters.push((*cluster).clone());
             }
         }
@@ -167,7 +177,7 @@ fn describe_released(namespace: &str, clusters: &[Cluster]) -> Option<String> {
         ));
     }
 
-    let in_grace: Vec<&Cluster> = clusters.iter().filter(|it| has_volumes_in_grace(it)).collect();
+    let in_grace: Vec<&Cluster> = clusters.iter().filter(|it| has_long_grace(it)).collect();
     if in_grace.is_empty() {
         return None;
     }
@@ -176,14 +186,10 @@ fn describe_released(namespace: &str, clusters: &[Cluster]) -> Option<String> {
     let are_visible = in_grace.iter().all(|it| it.metadata.namespace.as_deref() == Some(namespace));
     let action = if are_visible { "run" } else { "ask an administrator to run" };
     Some(format!(
-        "it would delete the volumes of {} before their grace ends; wait for that, or {action} `allot delete cluster \
+        "it would delete the data of {} before their grace ends; wait for that, or {action} `allot delete cluster \
          NAME -n {namespace} --now`",
         join_truncated(in_grace.into_iter().map(describe), MAX_NAMES)
     ))
-}
-
-fn has_volumes_in_grace(cluster: &Cluster) -> bool {
-    can_be_undeleted(cluster) && may_have_volumes(cluster)
 }
 
 /// Returns whether a Cluster that would be deleted when idle has access, or has only just been released.
