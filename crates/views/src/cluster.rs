@@ -1,6 +1,7 @@
 //! A cluster as its user sees it: a ClusterRequest with its Cluster and its access.
 
 use allotment_core::requests::DeletedCluster;
+use allotment_core::write::ObjectKey;
 use jiff::Timestamp;
 use serde::Serialize;
 
@@ -119,8 +120,11 @@ pub fn table(rows: &[Row], with_namespace: bool, wide: bool, now: Timestamp) -> 
 pub fn deleted_table(deleted: &[DeletedCluster], with_namespace: bool, now: Timestamp) -> String {
     let first = usize::from(!with_namespace);
     let cells = |it: &DeletedCluster| {
-        let erased = it.deadline.map_or("never".to_owned(), |time| format!("{}, at {time}", remaining(time, now)));
-        [it.request.namespace.clone(), it.request.name.clone(), age(Some(it.deleted_at), now), erased][first..].to_vec()
+        let erased = it.deadline.map_or("retained".to_owned(), |time| format!("{}, at {time}", remaining(time, now)));
+        let creator = it.creator.clone().unwrap_or_default();
+        let ObjectKey { namespace, name } = it.request.clone();
+        [namespace, name, it.cluster.name.clone(), creator, age(Some(it.deleted_at), now), erased][first..].to_vec()
     };
-    format::table(&["NAMESPACE", "NAME", "DELETED", "ERASED"][first..], &deleted.iter().map(cells).collect::<Vec<_>>())
+    let heading = ["NAMESPACE", "NAME", "CLUSTER", "CREATOR", "DELETED", "ERASED"];
+    format::table(&heading[first..], &deleted.iter().map(cells).collect::<Vec<_>>())
 }

@@ -243,7 +243,7 @@ pub(crate) struct DeleteCluster {
     /// Delete a dedicated cluster without its grace, or end the grace of a deleted one, to free its quota at once
     #[arg(long)]
     pub(crate) now: bool,
-    /// Delete a cluster that another user has created. Without this flag, the command asks, or fails in a script
+    /// Do not ask before deleting another user's cluster, or erasing a deleted one. A script needs this flag for both
     #[arg(short, long)]
     pub(crate) yes: bool,
     /// Maximum time to wait

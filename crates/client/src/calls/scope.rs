@@ -6,8 +6,8 @@ use std::time::Duration;
 use allotment_api::reasons::{ClusterConditionReason, ConditionType, EventReason, SnapshotReason};
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestGrant};
 use allotment_core::lifetimes::expiry::DATA_KEPT;
-use allotment_core::requests::can_be_undeleted;
-use allotment_framework::is_conflict;
+use allotment_core::requests::DeletedCluster;
+use allotment_framework::{ObjectKey, is_conflict};
 use allotment_system::progress::Progress;
 use anyhow::{Context as _, bail};
 use futures::future::LocalBoxFuture;
@@ -19,6 +19,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::calls::errors;
+use crate::calls::listing::{self, ListError};
 use crate::calls::nouns::Noun;
 use crate::calls::wait::Deadline;
 use crate::connection::{CONTEXT_PREFIX, PlatformClient};
@@ -103,27 +104,41 @@ impl Scope {
         Some(format!(" (one with this name expired at {time}{kept})"))
     }
 
-    /// Returns whether the user can see a released Cluster that an undelete of `name` would take.
-    async fn can_undelete(&self, name: &str) -> bool {
-        let Ok(clusters) = self.api::<Cluster>().list(&Default::default()).await else { return false };
-        clusters.iter().any(|cluster| {
-            let was_named =
-                matches!(&cluster.spec.tenants[..], [it] if it.name == name && it.namespace == self.namespace);
-            was_named && can_be_undeleted(cluster)
-        })
+    /// Lists the deleted clusters with this name, oldest first, as far as the user may read them.
+    pub async fn list_deleted(&self, name: &str) -> anyhow::Result<Vec<DeletedCluster>> {
+        // A Purpose can keep its Clusters in another namespace, which few users can read.
+        let listed = match listing::all::<Cluster>(&self.platform, None).await {
+            Err(ListError::Forbidden(_)) => listing::all(&self.platform, Some(&self.namespace)).await,
+            listed => listed,
+        };
+        let clusters = match listed {
+            Ok(clusters) => clusters,
+            Err(ListError::Forbidden(_)) => Vec::new(),
+            Err(ListError::Failed(error)) => return Err(error),
+        };
+
+        let mut deleted: Vec<DeletedCluster> = clusters.iter().filter_map(DeletedCluster::of).collect();
+        deleted.retain(|it| it.request.namespace == self.namespace && it.has_name(name));
+        deleted.sort_by_key(|it| it.deleted_at);
+        Ok(deleted)
     }
 
     /// Says that a cluster does not exist, and names the namespaces that have one with its name.
     pub async fn describe_missing(&self, name: &str) -> String {
         let expiry = self.describe_expiry(name).await.unwrap_or_default();
         let missing = format!("cluster {name} does not exist in namespace {}{expiry}", self.namespace);
-        if self.can_undelete(name).await {
-            let arguments = self.arguments(name);
-            return format!(
-                "{missing}; its data remains for now, so `allot undelete cluster {arguments}` gives it back, and \
-                 `allot delete cluster {arguments} --now` erases it"
-            );
+        let deleted = self.list_deleted(name).await.unwrap_or_default();
+        let arguments = self.arguments(name);
+        let undo = format!("`allot undelete cluster {arguments}` gives it back");
+        if deleted.iter().any(DeletedCluster::is_in_grace) {
+            let erase = format!("`allot delete cluster {arguments} --now --yes` erases it");
+            return format!("{missing}; its data remains for now, so {undo}, and {erase}");
         }
+        if let Some(ObjectKey { namespace, name }) = deleted.last().map(|retained| &retained.cluster) {
+            let erase = format!("`kubectl delete clusters.cluster.openmcp.cloud {name} -n {namespace}`");
+            return format!("{missing}; its data is retained, so {undo}. An administrator can erase it with {erase}");
+        }
+
         let Ok(all) = Noun::CLUSTER.names(&self.platform, None).await else {
             return format!("{missing}; if it is in another namespace, pass -n");
         };

@@ -73,23 +73,6 @@ pub fn delete<'a>(scope: &'a Scope, request: &'a ClusterRequest) -> LocalBoxFutu
     })
 }
 
-/// Lists the deleted clusters of the namespace that can be brought back, as far as the user may read them.
-pub async fn list_deleted(scope: &Scope) -> anyhow::Result<Vec<DeletedCluster>> {
-    // A Purpose can keep its Clusters in another namespace, which few users can read.
-    let listed = match listing::all::<Cluster>(&scope.platform, None).await {
-        Err(ListError::Forbidden(_)) => listing::all(&scope.platform, Some(&scope.namespace)).await,
-        listed => listed,
-    };
-    let clusters = match listed {
-        Ok(clusters) => clusters,
-        Err(ListError::Forbidden(_)) => Vec::new(),
-        Err(ListError::Failed(error)) => return Err(error),
-    };
-
-    let deleted = clusters.iter().filter_map(DeletedCluster::of);
-    Ok(deleted.filter(|it| it.request.namespace == scope.namespace).collect())
-}
-
 /// Deletes the data of a deleted cluster before its grace ends.
 pub async fn end_grace(scope: &Scope, deleted: &DeletedCluster) -> Result<Deletion, Failure> {
     let name = &deleted.request.name;
@@ -98,13 +81,20 @@ pub async fn end_grace(scope: &Scope, deleted: &DeletedCluster) -> Result<Deleti
     let Some(cluster) = stored.filter(|cluster| DeletedCluster::of(cluster).is_some()) else {
         return Ok(Deletion::of(format!("Cluster {name} is no longer in its grace.")));
     };
+    let erased = Deletion::of(format!("Deleted the data of cluster {name}."));
     if delete_if_allowed(&home, &cluster).await? {
-        return Ok(Deletion::of(format!("Deleted the data of cluster {name}.")));
+        return Ok(erased);
     }
 
     // A member can write only requests, so one takes the cluster back and waives its grace.
-    let request = creation::undelete_to_delete(scope, deleted).await?;
-    Ok(delete(scope, &request).await?)
+    let request = creation::undelete_to_delete(scope, deleted).await.map_err(|failure| {
+        let fix = "wait for the end of its grace, or ask an administrator to run this command";
+        failure
+            .error
+            .context(format!("cluster {name} was not erased, because a member must take it back first ({fix})"))
+    })?;
+    delete(scope, &request).await?;
+    Ok(erased)
 }
 
 /// Lets [`delete`] ignore the cluster's dependents, and an unavailable host or provider.

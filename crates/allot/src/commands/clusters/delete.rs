@@ -6,11 +6,12 @@ use allotment_client::access::kubeconfig_file;
 use allotment_client::access::merge;
 use allotment_client::calls::errors;
 use allotment_client::calls::scope::Scope;
-use allotment_client::clusters::deletion::{delete, end_grace, force, list_deleted, skip_idle_grace};
+use allotment_client::clusters::deletion::{delete, end_grace, force, skip_idle_grace};
 use allotment_client::connection::{self, Target};
+use allotment_core::requests::DeletedCluster;
 use allotment_system::exit::Outcome;
 use allotment_views::request::granted;
-use anyhow::ensure;
+use anyhow::{anyhow, ensure};
 use kube::ResourceExt as _;
 
 use super::access::other_creator;
@@ -61,21 +62,38 @@ async fn delete_existing(scope: &Scope, mut request: ClusterRequest, arguments: 
     Ok(())
 }
 
-/// With `--now`, ends the grace of the clusters that were deleted under this name.
+/// With `--now`, ends the grace of the cluster that was deleted under this name, or whose Cluster has it.
 async fn delete_missing(scope: &Scope, name: &str, arguments: &DeleteCluster) -> Outcome {
-    let mut in_grace = if arguments.now { list_deleted(scope).await? } else { Vec::new() };
-    in_grace.retain(|deleted| deleted.request.name == name && deleted.is_in_grace());
-    if in_grace.is_empty() {
-        note(&format!("warning: {}", scope.describe_missing(name).await));
-    }
+    // A script that repeats its deletion must not erase an earlier cluster with the same name.
+    let may_erase = arguments.now && (arguments.yes || merge::can_prompt());
+    let mut in_grace = if may_erase { scope.list_deleted(name).await? } else { Vec::new() };
+    in_grace.retain(DeletedCluster::is_in_grace);
 
-    for deleted in &in_grace {
-        if !arguments.yes {
-            confirm_owner(scope, name, deleted.creator.as_ref()).await?;
+    let deleted = match &in_grace[..] {
+        [] => {
+            note(&format!("warning: {}", scope.describe_missing(name).await));
+            return Ok(());
         }
-        note(&end_grace(scope, deleted).await?.to_string());
+        [deleted] => deleted,
+        several => return Err(refuse_namesakes(scope, name, several).into()),
+    };
+    if !arguments.yes {
+        let question = format!("This erases the data of {}.", deleted.describe_origin());
+        if !merge::confirm(&[question])? {
+            return Err(anyhow!("cluster {name} was not erased").into());
+        }
     }
+    note(&end_grace(scope, deleted).await?.to_string());
     Ok(())
+}
+
+fn refuse_namesakes(scope: &Scope, name: &str, namesakes: &[DeletedCluster]) -> anyhow::Error {
+    let mut message = format!("several deleted clusters had the name {name}, so none was erased; choose one:");
+    for deleted in namesakes {
+        let arguments = scope.arguments(&deleted.cluster.name);
+        message += &format!("\n  `allot delete cluster {arguments} --now` erases {}", deleted.describe_origin());
+    }
+    anyhow!(message)
 }
 
 /// Fails unless the cluster is the user's own, or the user confirms its deletion on a terminal.

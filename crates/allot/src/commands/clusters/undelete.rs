@@ -1,5 +1,6 @@
 //! `allot undelete cluster`: gives a deleted cluster back, and writes a new kubeconfig for it.
 
+use allotment_api::names::CREATED_BY;
 use allotment_api::requests::{AccessRequest, ClusterRequest};
 use allotment_client::access::own_access::{Entrance, OwnAccess};
 use allotment_client::access::role_access::RoleAccess;
@@ -13,6 +14,7 @@ use jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::api::ListParams;
 
+use super::access::other_creator;
 use super::kubeconfig_output;
 use crate::cli::UndeleteCluster;
 use crate::output::note;
@@ -22,7 +24,10 @@ pub(crate) async fn run(target: &Target, arguments: UndeleteCluster) -> Outcome 
     let platform = connection::discover(target).await?.connect().await?;
     let scope = Scope::new(platform, arguments.object.namespace.as_deref(), arguments.timeout);
     let deleted = arguments.object.name.as_str();
-    let name = arguments.new_name.as_deref().unwrap_or(deleted);
+    let namesakes = scope.list_deleted(deleted).await?;
+    // The name of a Cluster also selects one, which then gets its former name.
+    let former_name = namesakes.last().map_or(deleted, |newest| &newest.request.name);
+    let name = arguments.new_name.as_deref().unwrap_or(former_name);
     kubeconfig_output::check_file(&arguments.destination, None)?;
     kubeconfig_output::check_merge(&scope, name, &arguments.destination)?;
     let request = undelete(&scope, name, deleted).await?;
@@ -45,6 +50,13 @@ pub(crate) async fn run(target: &Target, arguments: UndeleteCluster) -> Outcome 
         "Undeleted cluster {name} ({}). The tokens that its deletion ended stay invalid.",
         granted.describe()
     ));
+    if let Some(creator) = other_creator(&scope, request.annotations().get(CREATED_BY)).await? {
+        note(&format!("It was created by {creator}."));
+    }
+    for older in namesakes.iter().rev().skip(1) {
+        let arguments = scope.arguments(&older.cluster.name);
+        note(&format!("To get {}, run `allot undelete cluster {arguments} --as NAME`.", older.describe_origin()));
+    }
     warn_about_other_access(&scope, &request, &own.name).await;
     if let Some(deadline) = describe(&request, Timestamp::now()) {
         note(&format!("It expires {deadline}."));

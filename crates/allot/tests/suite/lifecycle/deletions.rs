@@ -96,7 +96,9 @@ async fn administrator_gets_the_grace_and_an_undelete_restores_the_settings() {
     fixture.operate("undelete cluster notes --write-kubeconfig notes", "Undeleted");
     assert!(fixture.env.path().join("notes").exists());
     fixture.operate("delete cluster notes", "Deleted cluster notes");
-    fixture.operate("delete cluster notes --now", "Deleted the data of cluster notes");
+    // A script that repeats its deletion erases nothing.
+    fixture.operate("delete cluster notes --now", "`allot delete cluster notes --now --yes` erases it");
+    fixture.operate("delete cluster notes --now --yes", "Deleted the data of cluster notes");
     fixture.operate_until("undelete cluster notes", 1, "no deleted cluster notes").await;
 
     let _host = Host::add(&fixture, "lab").await;
@@ -125,7 +127,8 @@ async fn deleted_cluster_is_named_where_it_is_in_the_way_and_a_member_ends_its_g
     run_database(&jane.cluster("dev --pods").await).await;
     jane.can("delete cluster dev", "erases its data in 24h");
     fixture.operate_until("delete host lab", 1, "allot delete cluster dev -n garden-shop --now").await;
-    fixture.operate_until("delete team shop", 1, "the volumes of dev (Cluster garden-shop/").await;
+    fixture.operate_until("delete team shop", 1, "the data of dev (Cluster garden-shop/").await;
+    admin(&fixture).await.cannot(Verb::Delete, &builtin("Namespace", "garden-shop"), &["the data of dev"]).await;
 
     let claims = Api::<PersistentVolumeClaim>::default_namespaced(jane.cluster("next --pods").await);
     let spec = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}});
@@ -133,7 +136,7 @@ async fn deleted_cluster_is_named_where_it_is_in_the_way_and_a_member_ends_its_g
     let refusal = claims.create(&Default::default(), &claim).await.expect_err("the quota is full").to_string();
     assert!(refusal.contains("deleted clusters count until their grace ends: dev (until "), "{refusal}");
 
-    jane.can("delete cluster dev --now", "cluster dev");
+    jane.can("delete cluster dev --now --yes", "Deleted the data of cluster dev");
     until("the volume is gone", async || host.volumes().await.is_empty()).await;
     assert_eq!(host.count_starts("db").await, 1, "the end of the grace has started a Pod");
     until("the claim fits", async || claims.create(&Default::default(), &claim).await.is_ok()).await;
@@ -157,13 +160,43 @@ async fn end_of_a_grace_spares_a_newer_namesake_whose_volumes_keep_the_team() {
     let volumes = host.volumes().await;
     jane.can("delete cluster dev", "Deleted cluster dev");
 
-    jane.can("delete cluster dev --now", "cluster dev");
+    jane.can("delete cluster dev --now --yes", "Deleted the data of cluster dev");
     let older = json!({"apiVersion": API_VERSION, "kind": "Cluster", "metadata": older["metadata"]});
     admin.wait_for(&older, Value::is_null).await;
-    fixture.operate_until("delete team shop", 1, "the volumes of dev (Cluster allot-clusters/apart-").await;
+    fixture.operate_until("delete team shop", 1, "the data of dev (Cluster allot-clusters/apart-").await;
     jane.can("undelete cluster dev", "Undeleted");
     wait_for_phase(&jane.connect("dev").await, "db-0", "Running").await;
     assert_eq!(host.volumes().await, volumes);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deleted_namesakes_keep_their_creators_and_are_erased_one_at_a_time() {
+    kube_apiserver_in_soak!();
+    let fixture = Fixture::new().await;
+    let admin = admin(&fixture).await;
+    add_purpose(&admin, "slow", json!({"idleGrace": "72h"})).await;
+    let (jane, bob) = (fixture.member("jane", "--team shop"), fixture.member("bob", "--team shop"));
+    let mut clusters = Vec::new();
+    for person in [&jane, &bob] {
+        person.can("create cluster dev --purpose slow", "Created");
+        clusters.push(cluster_of(&admin, "dev").await["metadata"]["name"].as_str().expect("a name").to_owned());
+        person.can("delete cluster dev", "Deleted cluster dev");
+        // Deletions are ordered by whole seconds.
+        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    }
+    let janes = &clusters[0];
+
+    fixture.operate_until("delete team shop", 1, "before their grace ends").await;
+    bob.cannot("delete cluster dev --now --yes", &format!("`allot delete cluster {janes} "));
+    let undeleted = jane.can("undelete cluster dev", "It was created by ");
+    assert!(undeleted.contains(&format!("`allot undelete cluster {janes} ")), "{undeleted}");
+    jane.cannot("delete cluster dev --now", "pass --yes");
+    bob.can("delete cluster dev", "Deleted cluster dev");
+
+    bob.can(&format!("delete cluster {} --now --yes", clusters[1]), "Deleted the data of cluster dev");
+    bob.can(&format!("undelete cluster {janes}"), "Undeleted cluster dev");
+    assert_eq!(cluster_of(&admin, "dev").await["metadata"]["name"], *janes);
+    jane.can("delete cluster dev --now", "cluster dev");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -237,6 +270,7 @@ async fn retained_cluster_blocks_the_command_and_survives_the_deletion_of_its_te
     let images = json!({"docker.io/library/web:1": format!("sha256:{}", "a".repeat(64))}).to_string();
     admin.can(Verb::Merge(json!({"metadata": {"annotations": {LOADED_IMAGES: images}}})), &cluster).await;
     jane.can("delete cluster db --now", "retains it and its data");
+    jane.can("delete cluster db --now --yes", "its data is retained");
     jane.cannot("undelete cluster typo", "these can: db");
     jane.can("undelete cluster db", "Undeleted");
     jane.can("delete cluster db", "retains it and its data");
