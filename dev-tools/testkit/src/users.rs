@@ -1,5 +1,6 @@
 //! Creates users of a platform, and their clusters and access.
 
+use allotment_fields::Fields as _;
 use anyhow::{Context as _, Result};
 use futures::future::try_join_all;
 use serde_json::{Value, json};
@@ -79,7 +80,18 @@ pub(crate) fn cluster_request(metadata: Value, spec: Value) -> Value {
     json!({"apiVersion": format!("{GROUP}/v1alpha1"), "kind": "ClusterRequest", "metadata": metadata, "spec": spec})
 }
 
+fn can_request_clusters(role: &Value) -> bool {
+    let allows =
+        |rule: &Value| rule.texts("resources").contains(&"clusterrequests") && rule.texts("verbs").contains(&"create");
+    role.list("rules").iter().any(allows)
+}
+
 async fn create_identity(admin: &Caller, name: &str) -> Result<Caller> {
+    // On an external API server, `edit` gains the platform's rules a moment after the platform has started.
+    admin
+        .wait_for("/apis/rbac.authorization.k8s.io/v1/clusterroles/edit", |_, role| can_request_clusters(role))
+        .await?;
+
     let admin = admin.clone().in_namespace(name);
     let named = json!({"metadata": {"name": name}});
     admin.expect("POST", "/api/v1/namespaces", Some(&named)).await?;
