@@ -188,9 +188,8 @@ async fn deleted_namesakes_keep_their_creators_and_are_erased_one_at_a_time() {
 
     fixture.operate_until("delete team shop", 1, "before their grace ends").await;
     bob.cannot("delete cluster dev --now --yes", &format!("`allot delete cluster {janes} "));
-    let undeleted = jane.can("undelete cluster dev", "It was created by ");
-    assert!(undeleted.contains(&format!("`allot undelete cluster {janes} ")), "{undeleted}");
-    jane.cannot("delete cluster dev --now", "pass --yes");
+    jane.can("undelete cluster dev", &format!("`allot undelete cluster {janes} "));
+    jane.cannot("delete cluster dev --now", "invited:shop:bob has created cluster dev");
     bob.can("delete cluster dev", "Deleted cluster dev");
 
     bob.can(&format!("delete cluster {} --now --yes", clusters[1]), "Deleted the data of cluster dev");

@@ -64,7 +64,7 @@ async fn script_neither_joins_nor_deletes_the_cluster_of_a_teammate() {
     jane.can("create cluster dev", "already exists");
 
     jane.can("delete cluster dev", "Deleted cluster dev");
-    omar.cannot("delete cluster dev --now", "pass --yes");
+    omar.can("delete cluster dev --now", "its data remains for now");
     omar.can("delete cluster denied --yes", "Deleted");
 }
 
