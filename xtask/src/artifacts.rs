@@ -21,10 +21,12 @@ const WORKSPACE: [&str; 3] = ["build", "--workspace", "--exclude=allotment-bench
 const PROGRAMS: [&str; 4] = ["--bin=allot", "--bin=live", "--example=client_certificate", "--example=generate"];
 /// Together, these packages enable the features of a workspace build. They have no library and no integration tests.
 pub(crate) const ALL_FEATURES: [&str; 2] = ["--package=allotment-bench", "--package=xtask"];
+pub(crate) const RUSTC_WRAPPER: &str = "xtask/rustc.sh";
 /// Names the file with Cargo's messages in an xtask that another one has started.
 pub(crate) const PARENT_BUILD: &str = "ALLOTMENT_XTASK_BUILD";
 
 static BUILT: OnceLock<Vec<Artifact>> = OnceLock::new();
+static PROFILE_FLAG: OnceLock<&str> = OnceLock::new();
 
 /// An executable, as reported by `cargo build --message-format json`.
 #[derive(Deserialize)]
@@ -69,13 +71,23 @@ impl Artifact {
     }
 }
 
+/// Makes this process build with the profile `verify`, which pays off only if most tests run. Call it before any build.
+pub(crate) fn optimize_lightly() {
+    PROFILE_FLAG.get_or_init(|| "--profile=verify");
+}
+
+/// Returns the flag that lets a Cargo command share the build of the tests.
+pub(crate) fn profile_flag() -> &'static str {
+    PROFILE_FLAG.get_or_init(|| "--profile=dev")
+}
+
 /// Returns the path of one of the [`PROGRAMS`]. This builds no tests.
 pub(crate) fn program(name: &str) -> Result<PathBuf> {
     static WITHOUT_TESTS: OnceLock<Vec<Artifact>> = OnceLock::new();
     let built = if is_prebuilt() || BUILT.get().is_some() {
         build()?
     } else {
-        parse_once(&WITHOUT_TESTS, || compile(cargo().args(WORKSPACE).args(PROGRAMS)))?
+        parse_once(&WITHOUT_TESTS, || compile(cargo().args(WORKSPACE).arg(profile_flag()).args(PROGRAMS)))?
     };
     let program = built.iter().find(|artifact| !artifact.profile.test && artifact.target.name == name);
     Ok(program.with_context(|| format!("the test build has no program {name}"))?.executable.clone())
@@ -131,7 +143,7 @@ pub(crate) fn build_for(filters: &[String]) -> Result<&'static [Artifact]> {
         let build_one = |target| compile(cargo().args(["test", "--no-run"]).args(ALL_FEATURES).args(target));
         let messages = match targets.filter(|targets| !targets.is_empty()) {
             Some(targets) => targets.into_iter().map(build_one).collect::<Result<_>>()?,
-            None => compile(cargo().args(WORKSPACE).arg("--tests").args(PROGRAMS))?,
+            None => compile(cargo().args(WORKSPACE).args([profile_flag(), "--tests"]).args(PROGRAMS))?,
         };
         fs::write(messages_file()?, &messages)?;
         Ok(messages)
@@ -153,6 +165,10 @@ fn test_target(filter: &str) -> Option<[String; 2]> {
 
 /// Runs Cargo and returns its messages.
 fn compile(cargo: &mut Command) -> Result<String> {
+    // The wrapper only saves time, so a user's own takes precedence.
+    if std::env::var_os("RUSTC_WRAPPER").is_none() {
+        cargo.env("RUSTC_WRAPPER", root().join(RUSTC_WRAPPER));
+    }
     output(cargo.args(["--locked", "--message-format=json-render-diagnostics"]).stderr(Stdio::inherit()))
 }
 

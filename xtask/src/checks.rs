@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 
-use crate::artifacts::{programs_of, xtask};
+use crate::artifacts::{profile_flag, programs_of, xtask};
 use crate::go_suite::GoSuite;
 use crate::node::add_ons;
 use crate::npm::{OIDC, Package};
@@ -70,9 +70,10 @@ const TEST_TASKS: [Task; 5] = [
 
 /// Returns the checks of every run.
 pub(crate) fn regular() -> Result<Vec<Job>> {
+    let workspace = ["--quiet", "--locked", "--workspace", profile_flag()];
     let mut jobs = vec![
-        cargo_job("clippy", &["clippy", "--quiet", "--locked", "--workspace", "--all-targets", "--", "-D", "warnings"]),
-        cargo_job("doc tests", &["test", "--quiet", "--locked", "--workspace", "--doc"]),
+        cargo_job("clippy", &[&["clippy", "--all-targets"], &workspace[..], &["--", "-D", "warnings"]].concat()),
+        cargo_job("doc tests", &[&["test", "--doc"], &workspace[..]].concat()),
     ];
     for (name, weight, arguments, requirements) in BUILD_TASKS {
         jobs.push(task(name, weight, arguments)?.needs(requirements).keep_user());

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 
+use crate::artifacts::RUSTC_WRAPPER;
 use crate::assets;
 use crate::assets::system::{SHELLCHECK, is_installed};
 use crate::run::{executable, output, root, run, target_dir};
@@ -29,10 +30,11 @@ pub(crate) fn exec(mut sandbox: Command, command: &[OsString]) -> Result<()> {
     Err(sandbox.args(command).exec()).context("cannot start the sandbox")
 }
 
-/// Runs ShellCheck on the node's scripts.
+/// Runs ShellCheck on the scripts of the node and of the build.
 pub(crate) fn lint_scripts() -> Result<()> {
     let patterns = ["*.sh", "machine/systemctl"].map(|pattern| format!("{SCRIPTS}/{pattern}"));
-    let scripts = output(Command::new("git").current_dir(root()).arg("ls-files").args(patterns).arg(RECORDER))?;
+    let scripts =
+        output(Command::new("git").current_dir(root()).arg("ls-files").args(patterns).args([RECORDER, RUSTC_WRAPPER]))?;
     run(Command::new(shellcheck()?).current_dir(root()).args(scripts.lines()))
 }
 

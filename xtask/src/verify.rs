@@ -43,6 +43,10 @@ pub(crate) struct Options {
 
 /// Runs the checks that `options` select. Returns whether all of them passed.
 pub(crate) fn verify(options: &Options) -> Result<bool> {
+    if !options.quick {
+        artifacts::optimize_lightly();
+    }
+
     let mut machine = if options.quick { Machine::quick() } else { Machine::inspect(&options.without) };
     let is_long = options.soak.is_some() || options.release.is_some();
     let mut plan = if is_long { plan_long_run(options, &machine)? } else { plan_regular_run(options, &mut machine)? };

@@ -9,7 +9,7 @@ use crate::run::{info, root, target_dir};
 const MAX_USEFUL_CORES: usize = 8;
 /// The first build of the tests and the first run of Clippy, each with a file that shows that it is done.
 const BUILDS: [(&str, Cost); 2] = [
-    ("debug/examples/generate", Cost { core_minutes: 24.0, gigabytes: 10.0 }),
+    ("verify/examples/generate", Cost { core_minutes: 32.0, gigabytes: 10.0 }),
     ("test-results/times.tsv", Cost { core_minutes: 10.0, gigabytes: 4.0 }),
 ];
 /// The tests that need only Rust.
