@@ -14,7 +14,8 @@ pub fn remaining(deadline: Timestamp, now: Timestamp) -> String {
     let seconds = match u64::try_from(deadline.as_second() - now.as_second()).unwrap_or(0) {
         0 => return "overdue".to_owned(),
         seconds if seconds >= 3 * DAY => return format!("in {}d", (seconds + MINUTE) / DAY),
-        seconds if seconds >= 5 * MINUTE => (seconds + MINUTE / 2) / MINUTE * MINUTE,
+        // The default grace of five minutes must read the same a moment after it has begun.
+        seconds if seconds >= 4 * MINUTE => (seconds + MINUTE / 2) / MINUTE * MINUTE,
         seconds => seconds,
     };
     format!("in {}", lifetimes::format(Duration::from_secs(seconds)))
@@ -40,6 +41,6 @@ mod tests {
     #[test]
     fn rounds_longer_times() {
         let text = |seconds| remaining(Timestamp::from_second(seconds).unwrap(), Timestamp::UNIX_EPOCH);
-        assert_eq!([-5, 90, 7198, 604_798].map(text), ["overdue", "in 1m30s", "in 2h", "in 7d"]);
+        assert_eq!([-5, 90, 298, 7198, 604_798].map(text), ["overdue", "in 1m30s", "in 5m", "in 2h", "in 7d"]);
     }
 }
