@@ -80,6 +80,9 @@ async fn keys_rotate_under_load_and_across_a_crash() {
     verify_secrets(&env).await;
     let token = writer_token(&env, &old).await;
 
+    // A controller manager that is still starting exits without its API server, and the crash can come before its stop.
+    shell(&env, "kubectl --kubeconfig a-kubeconfig.value wait serviceaccount/default --for create --timeout 5m");
+
     allot(&env, "certs a --rotate ca --timeout 1ms", 1, &["the rotation continues"]);
     let secret = wait_for(&secrets(&env).await, "a-kubeconfig", |secret| entry(secret, "value") != old).await;
     // This kubeconfig trusts both CAs, and has a client certificate from the old one.
