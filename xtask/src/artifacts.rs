@@ -15,18 +15,49 @@ use serde::Deserialize;
 use crate::run::{cargo, executable, output, root, run, step, target_dir};
 use crate::runner::run_dir;
 
-/// No test runs the benchmarks, and Clippy checks them.
+/// No test runs the benchmarks.
 const WORKSPACE: [&str; 3] = ["build", "--workspace", "--exclude=allotment-bench"];
+/// The build of `verify` has every target, because it lints them.
+const ALL_TARGETS: [&str; 5] = ["build", "--workspace", "--tests", "--bins", "--examples"];
 /// The programs that tasks run.
 const PROGRAMS: [&str; 4] = ["--bin=allot", "--bin=live", "--example=client_certificate", "--example=generate"];
 /// Together, these packages enable the features of a workspace build. They have no library and no integration tests.
 pub(crate) const ALL_FEATURES: [&str; 2] = ["--package=allotment-bench", "--package=xtask"];
+/// Runs Clippy in the build of `verify`. A separate run would analyze every crate and its dependencies again.
 pub(crate) const RUSTC_WRAPPER: &str = "xtask/rustc.sh";
 /// Names the file with Cargo's messages in an xtask that another one has started.
 pub(crate) const PARENT_BUILD: &str = "ALLOTMENT_XTASK_BUILD";
 
 static BUILT: OnceLock<Vec<Artifact>> = OnceLock::new();
-static PROFILE_FLAG: OnceLock<&str> = OnceLock::new();
+static SELECTED_BUILD: OnceLock<Build> = OnceLock::new();
+
+/// A way to build the tests.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Build {
+    /// The quickest build for single tests.
+    Debug,
+    /// Optimizes lightly, which pays off only if most tests run, and fails on a lint.
+    Verify,
+}
+
+impl Build {
+    /// Makes this process use the build. Call it before anything is built.
+    pub(crate) fn select(self) {
+        SELECTED_BUILD.get_or_init(|| self);
+    }
+
+    pub(crate) fn selected() -> Self {
+        *SELECTED_BUILD.get_or_init(|| Build::Debug)
+    }
+
+    /// Lets a Cargo command share this build. The command must have its subcommand already.
+    pub(crate) fn configure(self, cargo: &mut Command) -> &mut Command {
+        match self {
+            Build::Debug => cargo,
+            Build::Verify => cargo.arg("--profile=verify").env("RUSTC_WORKSPACE_WRAPPER", root().join(RUSTC_WRAPPER)),
+        }
+    }
+}
 
 /// An executable, as reported by `cargo build --message-format json`.
 #[derive(Deserialize)]
@@ -71,23 +102,13 @@ impl Artifact {
     }
 }
 
-/// Makes this process build with the profile `verify`, which pays off only if most tests run. Call it before any build.
-pub(crate) fn optimize_lightly() {
-    PROFILE_FLAG.get_or_init(|| "--profile=verify");
-}
-
-/// Returns the flag that lets a Cargo command share the build of the tests.
-pub(crate) fn profile_flag() -> &'static str {
-    PROFILE_FLAG.get_or_init(|| "--profile=dev")
-}
-
 /// Returns the path of one of the [`PROGRAMS`]. This builds no tests.
 pub(crate) fn program(name: &str) -> Result<PathBuf> {
     static WITHOUT_TESTS: OnceLock<Vec<Artifact>> = OnceLock::new();
     let built = if is_prebuilt() || BUILT.get().is_some() {
         build()?
     } else {
-        parse_once(&WITHOUT_TESTS, || compile(cargo().args(WORKSPACE).arg(profile_flag()).args(PROGRAMS)))?
+        parse_once(&WITHOUT_TESTS, || compile(Build::selected().configure(cargo().args(WORKSPACE).args(PROGRAMS))))?
     };
     let program = built.iter().find(|artifact| !artifact.profile.test && artifact.target.name == name);
     Ok(program.with_context(|| format!("the test build has no program {name}"))?.executable.clone())
@@ -143,11 +164,21 @@ pub(crate) fn build_for(filters: &[String]) -> Result<&'static [Artifact]> {
         let build_one = |target| compile(cargo().args(["test", "--no-run"]).args(ALL_FEATURES).args(target));
         let messages = match targets.filter(|targets| !targets.is_empty()) {
             Some(targets) => targets.into_iter().map(build_one).collect::<Result<_>>()?,
-            None => compile(cargo().args(WORKSPACE).args([profile_flag(), "--tests"]).args(PROGRAMS))?,
+            None => compile_all_tests()?,
         };
         fs::write(messages_file()?, &messages)?;
         Ok(messages)
     })
+}
+
+fn compile_all_tests() -> Result<String> {
+    let build = Build::selected();
+    let mut command = cargo();
+    match build {
+        Build::Debug => command.args(WORKSPACE).arg("--tests").args(PROGRAMS),
+        Build::Verify => command.args(ALL_TARGETS),
+    };
+    compile(build.configure(&mut command))
 }
 
 /// Returns Cargo's arguments for the executable whose label, followed by a space, starts `filter`.
@@ -165,10 +196,6 @@ fn test_target(filter: &str) -> Option<[String; 2]> {
 
 /// Runs Cargo and returns its messages.
 fn compile(cargo: &mut Command) -> Result<String> {
-    // The wrapper only saves time, so a user's own takes precedence.
-    if std::env::var_os("RUSTC_WRAPPER").is_none() {
-        cargo.env("RUSTC_WRAPPER", root().join(RUSTC_WRAPPER));
-    }
     output(cargo.args(["--locked", "--message-format=json-render-diagnostics"]).stderr(Stdio::inherit()))
 }
 
@@ -196,7 +223,30 @@ fn messages_file() -> Result<PathBuf> {
 
 #[cfg(test)]
 mod tests {
-    use super::test_target;
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    #[test]
+    fn wrapper_lints_everything_except_a_library_with_unit_tests() {
+        let dir = tempfile::tempdir().unwrap();
+        symlink("/bin/echo", dir.path().join("clippy-driver")).unwrap();
+        let search_path = format!("{}:/usr/bin:/bin", dir.path().display());
+
+        // With `echo` as both compilers, the output starts with that word only if Clippy was called.
+        let compile = |manifest: &str, arguments: &str| {
+            fs::write(dir.path().join("Cargo.toml"), manifest).unwrap();
+            let mut wrapper = Command::new(root().join(RUSTC_WRAPPER));
+            wrapper.env("PATH", &search_path).env("CARGO_MANIFEST_DIR", dir.path());
+            output(wrapper.arg("echo").args(arguments.split(' '))).unwrap().trim().to_owned()
+        };
+
+        assert_eq!(compile("", "--crate-type lib"), "--crate-type lib -D warnings");
+        assert_eq!(compile("[lib]\ntest = false", "--crate-type lib"), "echo --crate-type lib -D warnings");
+        assert_eq!(compile("", "--crate-type bin"), "echo --crate-type bin -D warnings");
+        assert_eq!(compile("", "--test"), "echo --test -D warnings");
+        assert_eq!(compile("", "-C opt-level=1 -g --test"), "echo -C opt-level=1 -g --test -D warnings -C opt-level=0");
+    }
 
     #[test]
     fn only_a_whole_label_narrows_the_build() {

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 
-use crate::artifacts::{profile_flag, programs_of, xtask};
+use crate::artifacts::{Build, programs_of, xtask};
 use crate::go_suite::GoSuite;
 use crate::node::add_ons;
 use crate::npm::{OIDC, Package};
@@ -70,11 +70,17 @@ const TEST_TASKS: [Task; 5] = [
 
 /// Returns the checks of every run.
 pub(crate) fn regular() -> Result<Vec<Job>> {
-    let workspace = ["--quiet", "--locked", "--workspace", profile_flag()];
-    let mut jobs = vec![
-        cargo_job("clippy", &[&["clippy", "--all-targets"], &workspace[..], &["--", "-D", "warnings"]].concat()),
-        cargo_job("doc tests", &[&["test", "--doc"], &workspace[..]].concat()),
-    ];
+    let build = Build::selected();
+    let mut doc_tests = cargo_job("doc tests", &["test", "--doc", "--quiet", "--locked", "--workspace"]);
+    build.configure(&mut doc_tests.command);
+    let mut jobs = vec![doc_tests];
+
+    // The other build has run Clippy already.
+    if build == Build::Debug {
+        let clippy = ["clippy", "--all-targets", "--quiet", "--locked", "--workspace", "--", "-D", "warnings"];
+        jobs.push(cargo_job("clippy", &clippy));
+    }
+
     for (name, weight, arguments, requirements) in BUILD_TASKS {
         jobs.push(task(name, weight, arguments)?.needs(requirements).keep_user());
     }

@@ -5,6 +5,7 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use clap::ValueEnum;
 
+use crate::artifacts::Build;
 use crate::node::add_ons;
 use crate::requirements::{Machine, Requirement, print_forecast};
 use crate::run::{cargo, concurrently, root, run, step};
@@ -44,7 +45,7 @@ pub(crate) struct Options {
 /// Runs the checks that `options` select. Returns whether all of them passed.
 pub(crate) fn verify(options: &Options) -> Result<bool> {
     if !options.quick {
-        artifacts::optimize_lightly();
+        Build::Verify.select();
     }
 
     let mut machine = if options.quick { Machine::quick() } else { Machine::inspect(&options.without) };

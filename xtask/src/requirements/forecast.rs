@@ -7,13 +7,12 @@ use crate::run::{info, root, target_dir};
 
 /// More cores than this shorten neither the build nor the tests by much.
 const MAX_USEFUL_CORES: usize = 8;
-/// The first build of the tests and the first run of Clippy, each with a file that shows that it is done.
-const BUILDS: [(&str, Cost); 2] = [
-    ("verify/examples/generate", Cost { core_minutes: 32.0, gigabytes: 10.0 }),
-    ("test-results/times.tsv", Cost { core_minutes: 10.0, gigabytes: 4.0 }),
-];
+/// The first build of the tests, with its lints.
+const FIRST_BUILD: Cost = Cost { core_minutes: 32.0, gigabytes: 10.0 };
+/// A file in the target directory that shows that the first build is done.
+const BUILT_PROGRAM: &str = "verify/examples/generate";
 /// The tests that need only Rust.
-const RUST_TESTS_CORE_MINUTES: f64 = 16.0;
+const RUST_TESTS_CORE_MINUTES: f64 = 12.0;
 
 /// An estimate from runs on a machine with two cores.
 #[derive(Clone, Copy)]
@@ -48,8 +47,8 @@ pub(crate) fn print_forecast(machine: &Machine) {
     let others = if with.is_empty() { String::new() } else { format!(", and those with {}", with.join("; ")) };
     info(&format!("Will run the lints and tests that need only Rust{others}."));
 
-    let builds = BUILDS.into_iter().filter(|(file, _)| !target_dir().join(file).exists()).map(|(_, cost)| cost);
-    let once: Vec<Cost> = missing.iter().map(|it| installation(*it)).chain(builds).collect();
+    let build = (!target_dir().join(BUILT_PROGRAM).exists()).then_some(FIRST_BUILD);
+    let once: Vec<Cost> = missing.iter().map(|it| installation(*it)).chain(build).collect();
     let tests = RUST_TESTS_CORE_MINUTES + met.iter().copied().map(test_core_minutes).sum::<f64>();
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let minutes = (tests + once.iter().map(|it| it.core_minutes).sum::<f64>()) / cores.min(MAX_USEFUL_CORES) as f64;
@@ -86,8 +85,8 @@ fn seems_installed(requirement: Requirement) -> bool {
 
 fn installation(requirement: Requirement) -> Cost {
     let (core_minutes, gigabytes) = match requirement {
-        Requirement::Kubernetes => (16.0, 4.0),
-        Requirement::Kubelet => (10.0, 3.0),
+        Requirement::Kubernetes => (10.0, 4.0),
+        Requirement::Kubelet => (6.0, 3.0),
         Requirement::Clients | Requirement::PackagedKubernetes => (1.0, 1.0),
         Requirement::Browser | Requirement::Go | Requirement::Nodejs => (0.5, 0.4),
         _ => (0.2, 0.1),
@@ -97,8 +96,8 @@ fn installation(requirement: Requirement) -> Cost {
 
 fn test_core_minutes(requirement: Requirement) -> f64 {
     match requirement {
-        Requirement::Kubernetes => 30.0,
-        Requirement::Kubelet => 8.0,
+        Requirement::Kubernetes => 20.0,
+        Requirement::Kubelet => 12.0,
         Requirement::Clients => 5.0,
         Requirement::Browser => 2.0,
         _ => 0.2,
