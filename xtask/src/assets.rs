@@ -98,19 +98,9 @@ pub(crate) fn kubernetes() -> Result<PathBuf> {
     go::build(&assets_dir()?.join("kubernetes"))
 }
 
-/// Adds the programs that only a soak run needs to the directory of [`kubernetes`].
-pub(crate) fn build_for_soak() -> Result<()> {
-    go::build_for_soak(&kubernetes()?)
-}
-
 /// Returns the directory with kwok and its configuration, building it if necessary.
 pub(crate) fn kwok() -> Result<PathBuf> {
     go::build_kwok(&assets_dir()?.join("kwok"))
-}
-
-/// Adds the programs that only the soak tests on the test node need to the directory of [`kubernetes`].
-pub(crate) fn build_for_node_soak() -> Result<()> {
-    go::build_for_node_soak(&kubernetes()?)
 }
 
 pub(crate) fn assets_dir() -> Result<PathBuf> {

@@ -11,8 +11,8 @@ use clap::ValueEnum as _;
 
 pub(crate) use self::forecast::print_forecast;
 pub(crate) use self::machine::Machine;
-use crate::assets::node as packages;
 use crate::assets::system::{self, is_installed};
+use crate::assets::{go, node as packages};
 use crate::{assets, book, conformance, console, node, npm, release};
 
 /// Something that a job needs. Each variant comes after its [dependencies](Self::dependencies).
@@ -34,10 +34,18 @@ pub(crate) enum Requirement {
     Root,
     Kubelet,
     Conformance,
+    PreviousKubernetes,
+    ClusterApi,
+    Flux,
+    CertManager,
 }
 
+/// The programs that only a few long tests need. Each takes minutes to build.
+pub(crate) const RARE_PROGRAMS: [Requirement; 4] =
+    [Requirement::PreviousKubernetes, Requirement::ClusterApi, Requirement::Flux, Requirement::CertManager];
+
 /// The words that name a requirement in the reason of an `#[ignore]` attribute.
-const KEYWORDS: [(Requirement, &[&str]); 10] = [
+const KEYWORDS: [(Requirement, &[&str]); 14] = [
     (Requirement::Clients, &["python", "kubectl", "helm"]),
     (Requirement::Utilities, &["openssl", "xz"]),
     (Requirement::Registry, &["docker-registry"]),
@@ -48,6 +56,10 @@ const KEYWORDS: [(Requirement, &[&str]); 10] = [
     (Requirement::Kubernetes, &["etcd", "kube-apiserver", "kubernetes"]),
     (Requirement::Root, &["root"]),
     (Requirement::Kubelet, &["kubelet", "sandbox"]),
+    (Requirement::PreviousKubernetes, &["kubernetes 1.35"]),
+    (Requirement::ClusterApi, &["cluster api"]),
+    (Requirement::Flux, &["flux"]),
+    (Requirement::CertManager, &["cert-manager"]),
 ];
 
 /// Environment variables that name programs. The value of `PATH` is a directory to search first.
@@ -56,7 +68,8 @@ type Variables = Vec<(String, PathBuf)>;
 impl Requirement {
     /// Returns the requirements of a run without soak tests.
     pub(crate) fn regular() -> impl Iterator<Item = Self> {
-        Self::value_variants().iter().copied().filter(|requirement| *requirement != Self::Conformance)
+        let is_for_long_runs = |it: &Self| *it == Self::Conformance || RARE_PROGRAMS.contains(it);
+        Self::value_variants().iter().copied().filter(move |it| !is_for_long_runs(it))
     }
 
     /// Returns the requirements that the reason of an `#[ignore]` attribute names.
@@ -80,6 +93,7 @@ impl Requirement {
             Self::Kubernetes => &[Self::Go],
             Self::Kubelet => &[Self::Clients, Self::Registry, Self::PackagedKubernetes, Self::Kubernetes, Self::Root],
             Self::Conformance => &[Self::Kubelet],
+            Self::PreviousKubernetes | Self::ClusterApi | Self::Flux | Self::CertManager => &[Self::Kubernetes],
             _ => &[],
         }
     }
@@ -102,6 +116,10 @@ impl Requirement {
             Self::Root => "root",
             Self::Kubelet => "a kubelet",
             Self::Conformance => "the conformance suite",
+            Self::PreviousKubernetes => "Kubernetes 1.35",
+            Self::ClusterApi => "Cluster API",
+            Self::Flux => "Flux",
+            Self::CertManager => "cert-manager",
         }
     }
 
@@ -143,6 +161,7 @@ impl Requirement {
                     .map_err(|error| anyhow!("run `cargo xtask node --test` as root on Debian ({error})"));
             }
             Self::Kubernetes | Self::Conformance => return Ok(()),
+            Self::PreviousKubernetes | Self::ClusterApi | Self::Flux | Self::CertManager => return Ok(()),
         };
         ensure!(is_possible, fix);
         Ok(())
@@ -179,6 +198,10 @@ impl Requirement {
             Self::Root => Vec::new(),
             Self::Kubelet => packages::install().map(drop).map(none)?,
             Self::Conformance => conformance::install().map(none)?,
+            Self::PreviousKubernetes => go::PREVIOUS_KUBERNETES.build(&assets::kubernetes()?).map(none)?,
+            Self::ClusterApi => go::build_cluster_api(&assets::kubernetes()?).map(none)?,
+            Self::Flux => go::build_flux(&assets::kubernetes()?).map(none)?,
+            Self::CertManager => go::build_cert_manager(&assets::kubernetes()?).map(none)?,
         })
     }
 }

@@ -3,7 +3,7 @@
 //! Every listed test is either run or reported as skipped, so adding or renaming a module cannot drop one. A test states
 //! its needs in the reason of its `#[ignore]` attribute.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -12,6 +12,7 @@ use anyhow::{Context as _, Result};
 
 use crate::artifacts::{self, Artifact};
 use crate::node::add_ons;
+use crate::requirements::RARE_PROGRAMS;
 use crate::requirements::Requirement::{self, Clients, Kubelet, Kubernetes, Root, TransferImage, Utilities};
 use crate::run::output;
 use crate::runner::{Job, Plan, Weight};
@@ -166,21 +167,18 @@ pub(crate) fn list(built: &'static [Artifact]) -> Result<Vec<Test>> {
 }
 
 fn requirements(suite: &str, ignored: Option<&str>) -> Result<Vec<Requirement>> {
-    match ignored {
-        _ if suite == NODE => Ok(vec![Kubelet]),
-        Some(reason) if Marker::parse(reason).is_some() => Ok(soak_requirements(reason)),
-        Some(reason) => Requirement::named_in(reason),
-        None => Ok(Vec::new()),
-    }
-}
+    let reason = ignored.unwrap_or_default();
+    let mut requirements = match ignored {
+        _ if suite == NODE => vec![Kubelet],
+        // The reason of a long test says why it is slow, so the test gets the usual programs.
+        Some(_) if Marker::parse(reason).is_some() => vec![Clients, Utilities, TransferImage, Kubernetes],
+        Some(_) => return Requirement::named_in(reason),
+        None => return Ok(Vec::new()),
+    };
 
-/// Returns the usual programs, because the reason of a soak test says why it is slow. It must still name root.
-fn soak_requirements(reason: &str) -> Vec<Requirement> {
-    let mut requirements = vec![Clients, Utilities, TransferImage, Kubernetes];
-    if Requirement::named_in(reason).is_ok_and(|named| named.contains(&Root)) {
-        requirements.push(Root);
-    }
-    requirements
+    let named = Requirement::named_in(reason).unwrap_or_default();
+    requirements.extend(named.into_iter().filter(|it| *it == Root || RARE_PROGRAMS.contains(it)));
+    Ok(requirements)
 }
 
 /// The API server that stores the platform's objects during the end-to-end tests.
@@ -279,8 +277,9 @@ fn harness_job(tests: &[&Test], mut command: Command) -> Job {
         0 => first.id(),
         others => format!("{} and {others} more", first.id()),
     };
+    let requirements = BTreeSet::from_iter(tests.iter().flat_map(|test| &test.requirements).copied());
     Job { suite: first.suite.clone(), tests: names, ..Job::new(name, Weight::Normal, command) }
-        .needs(&first.requirements)
+        .needs(&Vec::from_iter(requirements))
 }
 
 #[cfg(test)]
@@ -303,5 +302,12 @@ mod tests {
         assert!(needs_root("soak(slow): needs root and the transfer image"));
         assert!(!needs_root("soak(slow): needs etcd"));
         assert!(!needs_root("soak(slow): takes minutes"));
+    }
+
+    #[test]
+    fn long_test_gets_only_the_rare_programs_that_its_reason_names() {
+        let on_node = |reason| requirements(NODE, Some(reason)).unwrap();
+        assert_eq!(on_node("soak(node): needs Cluster API and a kubelet"), [Kubelet, Requirement::ClusterApi]);
+        assert_eq!(on_node("soak(node): restarts three etcd members in turn"), [Kubelet]);
     }
 }

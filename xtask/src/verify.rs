@@ -11,7 +11,7 @@ use crate::requirements::{Machine, Requirement, print_forecast};
 use crate::run::{cargo, concurrently, root, run, step};
 use crate::runner::{self, Job, Memory, Plan, Shard, Weight};
 use crate::rust_tests::{self, Marker, Mode, Sharing, Test};
-use crate::{artifacts, assets, checks, edges, envtest, faults, pins, release_run, soak, tidy};
+use crate::{artifacts, checks, edges, envtest, faults, pins, release_run, soak, tidy};
 
 /// The job that installs the add-on `laptop`.
 const LAPTOP_PROGRAMS: &str = "laptop programs";
@@ -50,7 +50,7 @@ pub(crate) fn verify(options: &Options) -> Result<bool> {
 
     let mut machine = if options.quick { Machine::quick() } else { Machine::inspect(&options.without) };
     let is_long = options.soak.is_some() || options.release.is_some();
-    let mut plan = if is_long { plan_long_run(options, &machine)? } else { plan_regular_run(options, &mut machine)? };
+    let mut plan = if is_long { plan_long_run(options)? } else { plan_regular_run(options, &mut machine)? };
 
     plan.rejects_skips = !options.quick && std::env::var_os("CI").is_some_and(|value| value == "true");
     run_plan(plan, machine)
@@ -80,18 +80,11 @@ fn plan_regular_run(options: &Options, machine: &mut Machine) -> Result<Plan> {
     Ok(plan)
 }
 
-fn plan_long_run(options: &Options, machine: &Machine) -> Result<Plan> {
+fn plan_long_run(options: &Options) -> Result<Plan> {
     let tests = build(&[])?;
-    let soak_parts = selected_parts(options.soak.as_deref());
-    if soak_parts.contains(&soak::Part::Slow) && machine.meets(Requirement::Kubernetes) {
-        step("Kubernetes 1.35, Cluster API and Flux", assets::build_for_soak)?;
-    }
-    if soak_parts.contains(&soak::Part::Node) && machine.meets(Requirement::Kubelet) {
-        step("cert-manager and Cluster API", assets::build_for_node_soak)?;
-    }
 
     let mut jobs = Vec::new();
-    for part in soak_parts {
+    for part in selected_parts(options.soak.as_deref()) {
         jobs.extend(soak::jobs(*part, &tests)?);
     }
     for part in selected_parts(options.release.as_deref()) {

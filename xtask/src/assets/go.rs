@@ -87,15 +87,14 @@ pub(crate) const CNI_PLUGINS: Module = Module {
 pub(crate) const COREDNS: Module =
     Module { dir: "coredns", versioned: "github.com/coredns/coredns", programs: &[("coredns", ".")] };
 
-/// The modules that only a soak run builds.
-const SOAK_MODULES: &[Module] = &[Module {
+pub(crate) const PREVIOUS_KUBERNETES: Module = Module {
     dir: "kube-1.35",
     versioned: "k8s.io/kubernetes",
     programs: &[
         ("1.35.4/kube-apiserver", "k8s.io/kubernetes/cmd/kube-apiserver"),
         ("1.35.4/kube-controller-manager", "k8s.io/kubernetes/cmd/kube-controller-manager"),
     ],
-}];
+};
 
 const CLUSTER_API: Module = Module {
     dir: "cluster-api",
@@ -147,15 +146,8 @@ pub(super) fn build_for_laptop(dir: &Path, libseccomp: &Path) -> Result<()> {
     })
 }
 
-/// Adds the previous Kubernetes release, Cluster API and Flux to `dir`.
-pub(super) fn build_for_soak(dir: &Path) -> Result<()> {
-    SOAK_MODULES.iter().try_for_each(|module| module.build(dir))?;
-    build_cluster_api(dir)?;
-    build_flux(dir)
-}
-
 /// Adds Flux's kustomize-controller to `dir`, with its CRD and those of its sources.
-fn build_flux(dir: &Path) -> Result<()> {
+pub(crate) fn build_flux(dir: &Path) -> Result<()> {
     const PACKAGE: &str = "github.com/fluxcd/kustomize-controller";
     let flux = Module { dir: "flux", versioned: PACKAGE, programs: &[("flux/kustomize-controller", PACKAGE)] };
     flux.build(dir)?;
@@ -170,7 +162,7 @@ fn copy(from: &Path, to: &Path) -> Result<()> {
 }
 
 /// Adds Cluster API's core and kubeadm bootstrap controllers, with their CRDs and webhooks, to `dir`.
-fn build_cluster_api(dir: &Path) -> Result<()> {
+pub(crate) fn build_cluster_api(dir: &Path) -> Result<()> {
     CLUSTER_API.build(dir)?;
     let module = CLUSTER_API.source()?;
     for (controller, target) in [("core", "cluster-api"), ("bootstrap/kubeadm", "cluster-api/bootstrap")] {
@@ -214,9 +206,8 @@ pub(super) fn download(module: &str, sum: &str) -> Result<PathBuf> {
     Ok(report["Dir"].as_str().context("`go mod download` reported no directory")?.into())
 }
 
-/// Adds Cluster API, and cert-manager with its chart, to `dir`.
-pub(super) fn build_for_node_soak(dir: &Path) -> Result<()> {
-    build_cluster_api(dir)?;
+/// Adds cert-manager with its chart to `dir`.
+pub(crate) fn build_cert_manager(dir: &Path) -> Result<()> {
     CERT_MANAGER.build(dir)?;
     copy(&CERT_MANAGER.source()?.join("deploy"), &dir.join("cert-manager/deploy"))
 }

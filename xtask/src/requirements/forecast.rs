@@ -79,7 +79,12 @@ fn seems_installed(requirement: Requirement) -> bool {
         Requirement::Kubernetes => has("kubernetes/konnectivity.sources") || is_set("ALLOTMENT_KUBERNETES"),
         Requirement::Root => true,
         Requirement::Kubelet => has("node/passt/packages"),
-        Requirement::Conformance => has("conformance/conformance.sources"),
+        // The forecast covers only a regular run.
+        Requirement::Conformance
+        | Requirement::PreviousKubernetes
+        | Requirement::ClusterApi
+        | Requirement::Flux
+        | Requirement::CertManager => false,
     }
 }
 
