@@ -21,6 +21,7 @@ use crate::names::Source;
 use crate::replica::parse;
 use crate::settings::Settings;
 use crate::sync::{MAX_URLS, PublishedRoute};
+use crate::translate::restarts;
 use crate::translate::stop::{Mark, runs_to_completion};
 use crate::translate::traffic::visits::{backend_ports, selects_other_protocol};
 use crate::views::Service;
@@ -32,7 +33,7 @@ const ENDPOINTS_INTERVAL: Duration = Duration::from_millis(100);
 /// The age of a wake after which it no longer waits for those, or for the copies of its routes.
 const HOST_TIMEOUT: Duration = Duration::from_secs(60);
 /// The restarts after which a container counts as failing. Many exit once or twice until their database is ready.
-const MAX_RESTARTS: i64 = 3;
+const MAX_RESTARTS: i32 = 3;
 
 /// A Service behind a route, with the state of its best Pod.
 struct ObservedBackend {
@@ -252,7 +253,7 @@ fn state_of(pod: &Object) -> Backend {
     if holds_no_room && scheduling_message(pod).is_some() {
         return Backend::WithoutRoom;
     }
-    let is_failing = containers(pod).any(|container| find_lasting_fault(container).is_some());
+    let is_failing = containers(pod).any(|container| find_lasting_fault(pod, container).is_some());
     if is_failing { Backend::Failing } else { Backend::Starting }
 }
 
@@ -269,11 +270,11 @@ fn containers(pod: &Object) -> impl Iterator<Item = &Value> {
 
 /// Says why a container will not become ready. The text stays the same while the kubelet retries, because each change
 /// is a write and an Event.
-fn find_lasting_fault(container: &Value) -> Option<&'static str> {
+fn find_lasting_fault(pod: &Object, container: &Value) -> Option<&'static str> {
     match container.text("state.waiting.reason") {
         reason if ImageFault::of_reason(reason).is_some() => Some("cannot get its image; see `kubectl describe pod`"),
         "CreateContainerConfigError" => Some("cannot create a container; see `kubectl describe pod`"),
-        _ if container.int("restartCount") >= Some(MAX_RESTARTS) && !container.flag("ready") => {
+        _ if restarts::since_last_stop(pod, container) >= MAX_RESTARTS && !container.flag("ready") => {
             Some("has a container that keeps exiting; see `kubectl logs --previous`")
         }
         _ => None,
@@ -290,7 +291,7 @@ fn describe_unready(pod: &Object) -> String {
     if let Some(message) = scheduling_message(pod) {
         return format!("{name} cannot start: {message}");
     }
-    match containers(pod).find_map(find_lasting_fault) {
+    match containers(pod).find_map(|container| find_lasting_fault(pod, container)) {
         Some(fault) => format!("{name} {fault}"),
         None => format!("{name} does not become ready; see `kubectl describe pod` and `kubectl logs`"),
     }
@@ -328,6 +329,18 @@ mod tests {
             assert_eq!(state_of(&pod), state, "{container}");
             assert!(describe_unready(&pod).contains(cause), "{container}");
         }
+    }
+
+    #[test]
+    fn earlier_sleeps_do_not_make_a_pod_fail() {
+        let state_after_five_sleeps = |restart_count: i32| {
+            let metadata = json!({"annotations": {"virtual.allotment.dev/earlier-restarts": r#"{"web":5}"#}});
+            let status = json!({"containerStatuses": [{"name": "web", "restartCount": restart_count}]});
+            let pod = json!({"metadata": metadata, "status": status});
+            state_of(&parse(pod.to_string().as_bytes()).unwrap())
+        };
+
+        assert_eq!([5, 7, 8].map(state_after_five_sleeps), [Backend::Starting, Backend::Starting, Backend::Failing]);
     }
 
     #[test]

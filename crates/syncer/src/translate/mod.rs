@@ -18,7 +18,7 @@ pub(crate) mod objects;
 pub(crate) mod pod;
 pub(crate) mod registry;
 pub(crate) mod reset;
-mod restarts;
+pub(crate) mod restarts;
 pub(crate) mod room;
 pub(crate) mod scheduling;
 pub(crate) mod services;

@@ -42,6 +42,12 @@ pub(super) fn add_earlier(pod: &Value, status: &mut Value) {
     }
 }
 
+/// Returns how often a container has restarted in the Pod's present copy. Only these restarts can be its own fault.
+pub(crate) fn since_last_stop(pod: &Value, container: &Value) -> i32 {
+    let earlier = earlier_restarts(pod).remove(container.text("name")).unwrap_or(0);
+    restart_count(container).saturating_sub(earlier)
+}
+
 /// Removes the record from the Pod of a copied cluster, which has never run.
 pub(super) fn forget(pod: &mut Value) {
     remove_annotation(pod, EARLIER_RESTARTS);
