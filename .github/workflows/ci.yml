@@ -15,7 +15,7 @@ concurrency:
 
 env:
   CARGO_INCREMENTAL: "0"
-  RUSTUP_TOOLCHAIN: 1.95.0
+  RUSTUP_TOOLCHAIN: 1.100.1
 
 # A repository's caches share 10 GB. So only `main` saves them, each has one writer, and no key changes with every commit.
 jobs:

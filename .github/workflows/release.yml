@@ -11,7 +11,7 @@ permissions:
 
 env:
   CARGO_INCREMENTAL: "0"
-  RUSTUP_TOOLCHAIN: 1.95.0
+  RUSTUP_TOOLCHAIN: 1.100.1
   REGISTRY: ${{ vars.REGISTRY }}
 
 jobs:
@@ -54,7 +54,7 @@ jobs:
     needs: version
     runs-on: ubuntu-24.04
     # A binary needs the glibc that it was built with, and the runner's is newer than Debian 12's.
-    container: &debian rust:1.95.0-bookworm
+    container: &debian rust:1.100.1-bookworm
     timeout-minutes: 180
     steps: &linux
       - *checkout

@@ -17,7 +17,8 @@ const MACOS: &str = "aarch64-apple-darwin";
 const ARM_LINUX: &str = "aarch64-unknown-linux-gnu";
 /// The version of glibc in Debian 12, on which the release workflow builds.
 const GLIBC: &str = "2.36";
-const RUST: [&str; 2] = ["rust=1.95.0", "rust-src=1.95.0"];
+/// The latest release in conda-forge, which is older than the one that the workspace requires.
+const RUST: [&str; 2] = ["rust=1.96.0", "rust-src=1.96.0"];
 const ZIG: [&str; 2] = ["cargo-zigbuild==0.24.0", "ziglang==0.15.2"];
 const EMULATOR: [&str; 3] = ["qemu-user-static", "libc6-arm64-cross", "libgcc-s1-arm64-cross"];
 /// The page sizes of most kernels, and of those for some servers. A Raspberry Pi 5 has 16 KiB.
@@ -60,7 +61,15 @@ fn cargo(dir: &Path, subcommand: &str, target: &str) -> Result<Command> {
     let inherited = std::env::var_os("PATH").unwrap_or_default();
     let tools = [dir.join("rust/bin"), dir.join("zig/bin")];
     let mut command = low_priority(dir.join("zig/bin/cargo-zigbuild"));
-    command.args([subcommand, "--locked", "--package=allot", "-Zbuild-std", "--target", target]);
+    command.args([
+        subcommand,
+        "--locked",
+        "--ignore-rust-version",
+        "--package=allot",
+        "-Zbuild-std",
+        "--target",
+        target,
+    ]);
     command.env("PATH", std::env::join_paths(tools.into_iter().chain(std::env::split_paths(&inherited)))?);
     command.env("CARGO", dir.join("rust/bin/cargo")).env("CARGO_TARGET_DIR", build_dir()?);
     // Under `cargo run`, this variable would give the compiler the libraries of rustup's toolchain, and thus its sysroot.

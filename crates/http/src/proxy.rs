@@ -17,7 +17,8 @@ impl Proxy {
     /// Parses a proxy's URL. The scheme defaults to `http`.
     pub fn parse(url: &str) -> Option<Self> {
         // A matcher without exceptions returns its proxy for any URL.
-        let proxy = Matcher::builder().all(url.trim()).build().intercept(&Uri::from_static("https://any"))?;
+        let matcher = Matcher::builder().all(url.trim()).build_strict().ok()?;
+        let proxy = matcher.intercept(&Uri::from_static("https://any"))?;
         matches!(proxy.uri().scheme_str(), Some("http" | "https" | "socks5" | "socks5h")).then_some(Proxy(proxy))
     }
 

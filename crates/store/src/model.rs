@@ -44,7 +44,7 @@ impl Entry {
 
     /// Returns the stored JSON if it is not compressed. Retaining it uses no extra memory.
     pub fn plain_body(&self) -> Option<&Bytes> {
-        Some(self.body.raw()).filter(|_| self.body.uncompressed_len().is_none())
+        self.body.uncompressed_len().is_none().then_some(self.body.raw())
     }
 
     /// Returns whether the stored JSON equals `json`. Decompresses only if the lengths match.

@@ -75,7 +75,7 @@ mod tests {
         for length in lengths.filter(|length| *length >= 16) {
             let mut bytes = vec![0; length];
             RandomBytes.fill(&mut bytes);
-            for part in bytes.chunks_exact(16) {
+            for part in bytes.as_chunks::<16>().0 {
                 assert!(seen.insert(part.to_vec()), "{part:?} was returned twice");
             }
         }

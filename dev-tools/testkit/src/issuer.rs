@@ -10,7 +10,6 @@ use allotment_pki::{
     RandomKeys, ServiceAccountKeys, SubjectName, issuer_metadata, jwks,
 };
 use anyhow::{Context as _, Result};
-use rustls::ServerConfig;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -190,10 +189,7 @@ pub(crate) fn certificates(address: Ipv4Addr) -> Result<(TlsAcceptor, String)> {
     let (pair, ca_pem) = serving_certificate(address)?;
     let chain = pair.chain().iter().map(|certificate| CertificateDer::from(certificate.der().to_vec())).collect();
     let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(pair.key().pkcs8().to_vec()));
-    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
-        .with_safe_default_protocol_versions()?
-        .with_no_client_auth()
-        .with_single_cert(chain, key)?;
+    let config = crate::tls::server_builder().with_no_client_auth().with_single_cert(chain, key)?;
     Ok((TlsAcceptor::from(Arc::new(config)), ca_pem))
 }
 

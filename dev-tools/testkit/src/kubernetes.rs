@@ -14,7 +14,7 @@ use allotment_pki::{
     SubjectName,
 };
 use anyhow::{Context, Result, bail};
-use rustls::{ClientConfig, RootCertStore};
+use rustls::RootCertStore;
 use rustls_pki_types::CertificateDer;
 use tokio_rustls::TlsConnector;
 
@@ -348,11 +348,7 @@ impl Files {
 fn connector(ca: &[u8]) -> Result<TlsConnector> {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from(ca.to_vec()))?;
-    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let config = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()?
-        .with_root_certificates(roots)
-        .with_no_client_auth();
+    let config = crate::tls::anonymous_client(roots);
     Ok(TlsConnector::from(Arc::new(config)))
 }
 

@@ -31,6 +31,7 @@ pub mod sequence;
 pub mod shrink;
 pub mod simulated_node;
 pub mod target;
+pub mod tls;
 pub mod training;
 mod users;
 #[cfg(test)]

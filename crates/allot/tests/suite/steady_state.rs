@@ -60,7 +60,7 @@ async fn serving_certificate(kubeconfig: &Kubeconfig) -> Certificate {
     let ca = Certificate::from_pem(std::str::from_utf8(&ca.0).expect("PEM")).expect("a certificate");
     let mut roots = rustls::RootCertStore::empty();
     roots.add(ca.der().to_vec().into()).expect("a CA");
-    let config = rustls::ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+    let config = allotment_testkit::tls::anonymous_client(roots);
     let server = cluster.server.as_deref().and_then(|url| url.strip_prefix("https://")).expect("a server");
     let stream = tokio::net::TcpStream::connect(server).await.expect("the server accepts connections");
     let name = rustls::pki_types::ServerName::try_from("127.0.0.1").expect("a name");

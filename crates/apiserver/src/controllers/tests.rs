@@ -33,7 +33,7 @@ impl Clock for TestEnv {
 impl Entropy for TestEnv {
     fn fill(&self, out: &mut [u8]) {
         let injected =
-            self.panics.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |remaining| remaining.checked_sub(1));
+            self.panics.try_update(Ordering::Relaxed, Ordering::Relaxed, |remaining| remaining.checked_sub(1));
         assert!(injected.is_err(), "injected panic");
         out.fill(self.next.fetch_add(1, Ordering::Relaxed));
     }

@@ -44,7 +44,7 @@ pub(super) async fn watch(call: &Call<'_>) -> Result<Output, ApiError> {
     let options = ListOptions::parse(call.query)?;
     let predicate = Predicate::new(call.resource, &options)?;
     // `/api/v1/watch/…/NAME`
-    let name = Some(call.cx.info.name.as_str()).filter(|_| call.cx.info.names_object);
+    let name = call.cx.info.names_object.then_some(call.cx.info.name.as_str());
     let predicate = match name {
         Some(name) => predicate.with_name(name)?,
         None => predicate,

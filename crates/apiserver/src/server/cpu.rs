@@ -233,7 +233,7 @@ impl Context {
     /// nothing from more ServiceAccounts.
     fn holder(&self) -> String {
         let account = self.user.account().strip_prefix("system:serviceaccount:").and_then(|name| name.split_once(':'));
-        let target = Some(self.info.namespace.as_str()).filter(|_| self.info.resource != "namespaces");
+        let target = (self.info.resource != "namespaces").then_some(self.info.namespace.as_str());
         // The identities of tenants are ServiceAccounts. Other users do not queue behind the tenant that they write to.
         let mut namespaces = account.map(|(namespace, _)| namespace).into_iter().chain(account.and(target));
         match namespaces.find_map(|namespace| self.tenant_prefix(namespace)) {

@@ -103,7 +103,7 @@ impl Store for PanickingStore {
     async fn list(&self, query: ListQuery) -> Result<Page, StoreError> {
         let roles = query.scope.resource == Resource::new("clusterroles", "rbac.authorization.k8s.io");
         let injected =
-            self.1.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(usize::from(roles)));
+            self.1.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(usize::from(roles)));
         assert!(!roles || injected.is_err(), "injected panic");
         self.0.list(query).await
     }

@@ -407,7 +407,7 @@ impl Holder {
     }
 
     fn counters(&self, resource: Resource) -> impl Iterator<Item = &AtomicU64> {
-        let identity = Some(&self.identity).filter(|_| resource != Resource::Syncer);
+        let identity = (resource != Resource::Syncer).then_some(&self.identity);
         let accounts = identity.into_iter().chain([&self.cluster]).chain(&self.tenant).chain(&self.owner);
         accounts.map(|account| &account.held).chain([&self.ledger.used]).map(move |all| &all[resource as usize])
     }

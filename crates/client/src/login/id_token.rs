@@ -102,6 +102,7 @@ mod tests {
             assert!(!is_valid(&keys.sign(&claims).unwrap()), "{claims}");
         }
         assert!(!is_valid(&new_keys().sign(&valid).unwrap()));
-        assert!(!is_valid(&jsonwebtoken::encode(&Header::default(), &valid, &EncodingKey::from_secret(b"k")).unwrap()));
+        let secret = EncodingKey::from_secret(b"k").unwrap();
+        assert!(!is_valid(&jsonwebtoken::encode(&Header::default(), &valid, &secret).unwrap()));
     }
 }

@@ -88,7 +88,7 @@ impl Announcements {
     async fn publish(&self, leases: &Api<Lease>, replica: &str) {
         let params = PatchParams::apply(LEASE).force();
         let throttle = LogThrottle::default();
-        for sequence in 0_u64.. {
+        for sequence in 0..=u64::MAX {
             self.wait_until(|state| !state.own.is_empty()).await;
             sleep(PUBLISH_DELAY).await;
             let digests = self.state.lock().ignore_poison().take_unused_own();

@@ -38,12 +38,12 @@ impl FieldLines {
         for (event, span) in events(text).map_while(Result::ok) {
             let line = span.start.line();
             match event {
-                Event::DocumentEnd => break,
-                Event::SequenceEnd | Event::MappingEnd => stack.truncate(stack.len().saturating_sub(1)),
-                Event::Scalar(text, ..) => _ = index.add(&mut stack, &text, line),
-                Event::Alias(_) => _ = index.add(&mut stack, "", line),
-                Event::SequenceStart(..) | Event::MappingStart(..) => {
-                    let next = if matches!(event, Event::MappingStart(..)) { Next::Key } else { Next::Entry(0) };
+                Event::DocumentEnd { .. } => break,
+                Event::SequenceEnd { .. } | Event::MappingEnd { .. } => stack.truncate(stack.len().saturating_sub(1)),
+                Event::Scalar { value, .. } => _ = index.add(&mut stack, &value, line),
+                Event::Alias { .. } => _ = index.add(&mut stack, "", line),
+                Event::SequenceStart { .. } | Event::MappingStart { .. } => {
+                    let next = if matches!(event, Event::MappingStart { .. }) { Next::Key } else { Next::Entry(0) };
                     let node = index.add(&mut stack, "", line);
                     stack.push(Open { node, next });
                 }

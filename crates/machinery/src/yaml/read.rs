@@ -90,24 +90,26 @@ fn read_documents(text: &str, reader: &mut Reader) -> Result<Vec<Document>, Yaml
         let (event, span) = event.map_err(|error| YamlError { line: error.marker().line(), problem: error.info() })?;
         reader.line = span.start.line();
         match event {
-            Event::DocumentStart(..) => {
+            Event::DocumentStart { .. } => {
                 number += 1;
                 first_line = reader.line;
                 reader.anchors.clear();
                 reader.expansion = 0;
             }
-            Event::DocumentEnd => {
+            Event::DocumentEnd { .. } => {
                 let value = reader.root.take().unwrap_or_default();
                 let duplicates = std::mem::take(&mut reader.duplicates);
                 if !value.is_null() {
                     documents.push(Document { number, line: first_line, value, duplicates });
                 }
             }
-            Event::Alias(anchor) => reader.alias(anchor)?,
-            Event::Scalar(text, style, anchor, tag) => reader.scalar(text, style, anchor, tag.as_deref())?,
-            Event::SequenceStart(_, anchor, _) => reader.open(Content::List(Vec::new()), anchor)?,
-            Event::MappingStart(_, anchor, _) => reader.open(Content::Map(Mapping::default()), anchor)?,
-            Event::SequenceEnd | Event::MappingEnd => reader.close()?,
+            Event::Alias { anchor_id, .. } => reader.alias(anchor_id)?,
+            Event::Scalar { value, style, anchor_id, tag, .. } => {
+                reader.scalar(value, style, anchor_id, tag.as_deref())?
+            }
+            Event::SequenceStart { anchor_id, .. } => reader.open(Content::List(Vec::new()), anchor_id)?,
+            Event::MappingStart { anchor_id, .. } => reader.open(Content::Map(Mapping::default()), anchor_id)?,
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => reader.close()?,
             _ => {}
         }
     }
@@ -211,7 +213,7 @@ impl Reader {
     ) -> Result<(), YamlError> {
         let size = Size { nodes: 1, bytes: text.len() };
         self.produce(size)?;
-        let plain = style == ScalarStyle::Plain;
+        let plain = matches!(style, ScalarStyle::Plain { .. });
         let is_merge = text == "<<" && tag.map_or(plain, |tag| tag.suffix() == "merge");
         let value = match tag {
             None if plain => match resolve::plain(&text) {

@@ -33,16 +33,16 @@ fn without_flow_tabs(text: &str) -> Option<String> {
     for item in events(&spaced) {
         let (event, position) = match item {
             Ok((event, span)) => (event, span.start),
-            Err(error) => (Event::StreamEnd, *error.marker()),
+            Err(error) => (Event::stream_end(), *error.marker()),
         };
         let source = if flow_depth > 0 { &spaced } else { text };
         repaired.push_str(source.get(repaired.len()..position.byte_offset()?).unwrap_or_default());
         match event {
-            Event::SequenceStart(style, ..) | Event::MappingStart(style, ..) => {
+            Event::SequenceStart { style, .. } | Event::MappingStart { style, .. } => {
                 flow_depth += usize::from(flow_depth > 0 || style == StructureStyle::Flow);
             }
-            Event::SequenceEnd | Event::MappingEnd => flow_depth = flow_depth.saturating_sub(1),
-            Event::StreamEnd => break,
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => flow_depth = flow_depth.saturating_sub(1),
+            Event::StreamEnd { .. } => break,
             _ => {}
         }
     }

@@ -108,7 +108,7 @@ fn rejects_algorithm_confusion() {
     // The forged token uses HS256 with the public key as the HMAC secret.
     let keys = keys(PrivateKey::from_pem(RSA_KEY).expect("a key"));
     let public = keys.signing().public_key().to_pem();
-    let secret = jsonwebtoken::EncodingKey::from_secret(public.as_bytes());
+    let secret = jsonwebtoken::EncodingKey::from_secret(public.as_bytes()).expect("a secret");
     let forged = jsonwebtoken::encode(&jsonwebtoken::Header::default(), &claims(), &secret).expect("signed");
     assert_eq!(keys.verify(&forged), Err(TokenError::BadSignature));
 }

@@ -152,7 +152,7 @@ impl Reviews {
         };
         let result = match catch_panic(&self.endpoints.metrics, webhook.handle(stage, &body)).await {
             Ok(result) => result,
-            Err(response) => return response,
+            Err(status) => return plain(status, "the review could not be handled"),
         };
         self.endpoints.metrics.reviewed(result.is_ok());
         match result {
@@ -202,12 +202,12 @@ impl BodyError {
     }
 }
 
-/// Turns a panic in `handler` into a 500 response, so that other reviews on the connection are unaffected.
-async fn catch_panic<T>(metrics: &Metrics, handler: impl Future<Output = T>) -> Result<T, Response<ResponseBody>> {
+/// Turns a panic in `handler` into the status 500, so that other reviews on the connection are unaffected.
+async fn catch_panic<T>(metrics: &Metrics, handler: impl Future<Output = T>) -> Result<T, StatusCode> {
     AssertUnwindSafe(handler).catch_unwind().await.map_err(|_| {
         metrics.panicked();
         error!("an admission review panicked, responding with 500");
-        plain(StatusCode::INTERNAL_SERVER_ERROR, "the review could not be handled")
+        StatusCode::INTERNAL_SERVER_ERROR
     })
 }
 
@@ -326,7 +326,7 @@ mod tests {
         assert_eq!(catch_panic(&metrics, async { 1 }).await.ok(), Some(1));
         let panicked =
             catch_panic::<u8>(&metrics, async { panic!("injected failure") }).await.expect_err("an error response");
-        assert_eq!(panicked.status(), StatusCode::INTERNAL_SERVER_ERROR);
+        assert_eq!(panicked, StatusCode::INTERNAL_SERVER_ERROR);
         assert!(metrics.render().await.contains("allot_review_panics_total 1"));
     }
 

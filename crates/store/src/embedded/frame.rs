@@ -222,7 +222,8 @@ impl<'a> Frames<'a> {
         // A corrupt length must not cause a read or an allocation beyond the end of the file.
         let remaining = self.files.len(self.name).await?.saturating_sub(self.offset());
         let complete = header.frame_len() <= remaining && self.fill(HEADER_LEN + header.length).await?;
-        Ok(Some(header).filter(|_| complete && is_frame(&self.buffer[self.start..])))
+        let is_valid = complete && is_frame(&self.buffer[self.start..]);
+        Ok(is_valid.then_some(header))
     }
 
     /// Parses the buffered bytes at the current position as a header.

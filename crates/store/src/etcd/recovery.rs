@@ -66,7 +66,7 @@ impl Engine {
 
             // A negative value turns the quota off.
             self.mirror().accounts.quota = u64::try_from(quota).ok();
-            return std::future::pending().await;
+            std::future::pending::<Infallible>().await;
         }
     }
 

@@ -70,7 +70,6 @@ async fn reports_only_errors_about_the_pod() {
 async fn exchange(messages: &[&[u8]]) -> std::io::Result<String> {
     let (pod, listener) = start().await;
     let host = async {
-        #[expect(clippy::result_large_err, reason = "the callback's signature is given")]
         let accept = |request: &server::Request, mut response: server::Response| {
             assert_eq!(request.uri(), "/api/v1/namespaces/allot-v-1/pods/web-x/portforward?ports=8080");
             response.headers_mut().insert("sec-websocket-protocol", "v4.channel.k8s.io".parse().unwrap());

@@ -8,10 +8,11 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use allotment_fields::Fields as _;
+use allotment_testkit::tls;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{JoinHandle, JoinSet};
@@ -81,7 +82,7 @@ impl Route {
 fn build_acceptor(identity: &Identity) -> TlsAcceptor {
     let certificate = CertificateDer::from_pem_slice(identity.certificate.as_bytes()).expect("a certificate");
     let key = PrivateKeyDer::from_pem_slice(identity.key.as_bytes()).expect("a key");
-    let config = ServerConfig::builder().with_no_client_auth().with_single_cert(vec![certificate], key);
+    let config = tls::server_builder().with_no_client_auth().with_single_cert(vec![certificate], key);
     TlsAcceptor::from(Arc::new(config.expect("the key belongs to the certificate")))
 }
 
@@ -90,5 +91,5 @@ fn build_connector(authority: &str) -> TlsConnector {
     let pem = BASE64_STANDARD.decode(authority).expect("base64");
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(&pem).expect("a certificate")).expect("a CA");
-    TlsConnector::from(Arc::new(ClientConfig::builder().with_root_certificates(roots).with_no_client_auth()))
+    TlsConnector::from(Arc::new(tls::anonymous_client(roots)))
 }

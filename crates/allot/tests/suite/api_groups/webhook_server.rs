@@ -48,8 +48,7 @@ impl WebhookServer {
         let names = ["127.0.0.1", "hooks.foo-a.svc", "hooks.bar-a.svc"].map(str::to_owned);
         let leaf = CertificateParams::new(names).expect("names");
         let leaf = leaf.signed_by(&key, &Issuer::from_params(&authority, &authority_key)).expect("a certificate");
-        let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
-        let config = rustls::ServerConfig::builder()
+        let config = allotment_testkit::tls::server_builder()
             .with_no_client_auth()
             .with_single_cert(vec![leaf.der().clone()], PrivatePkcs8KeyDer::from(key.serialize_der()).into());
         let acceptor = TlsAcceptor::from(Arc::new(config.expect("a configuration")));

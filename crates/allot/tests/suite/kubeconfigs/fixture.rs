@@ -125,7 +125,7 @@ impl StandIn {
         F: Future<Output = Response<Body>> + Send + 'static,
     {
         let key = PrivatePkcs8KeyDer::from(identity.key.serialize_der());
-        let config = rustls::ServerConfig::builder()
+        let config = allotment_testkit::tls::server_builder()
             .with_client_cert_verifier(Arc::new(AnyClient))
             .with_single_cert(vec![identity.der.clone().into()], key.into());
         let tls = tokio_rustls::TlsAcceptor::from(Arc::new(config.expect("a TLS configuration")));

@@ -372,7 +372,9 @@ fn canonical_bytes(text: &str) -> Result<Value, DecodeError> {
     let unwrapped = if wrapped { text.replace(['\n', '\r'], "") } else { text.to_owned() };
     let decoded = BASE64.decode(&unwrapped).map_err(|error| {
         let offset = match error {
-            base64::DecodeError::InvalidByte(offset, _) | base64::DecodeError::InvalidLastSymbol(offset, _) => offset,
+            base64::DecodeError::InvalidByte(offset, _) | base64::DecodeError::InvalidLastSymbol { offset, .. } => {
+                offset
+            }
             base64::DecodeError::InvalidLength(length) => length / 4 * 4,
             base64::DecodeError::InvalidPadding => unwrapped.len(),
         };

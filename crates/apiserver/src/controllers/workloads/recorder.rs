@@ -64,7 +64,7 @@ impl Recorder {
             let key = hash((writer.client.tenant().tenant.as_str(), object.uid(), event.is_warning));
             let history = hash((key, event.reason == EXCEEDED_SHARE));
             let Some(is_combined) = self.admit(history, &event) else { continue };
-            let id = hash((key, event.reason, Some(&event.message).filter(|_| !is_combined)));
+            let id = hash((key, event.reason, (!is_combined).then_some(&event.message)));
             if is_combined {
                 event.message.insert_str(0, "(combined from similar events): ");
             }

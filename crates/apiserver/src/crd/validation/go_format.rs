@@ -210,10 +210,10 @@ fn write(field_type: FieldType, value: Option<&Value>, out: &mut String) {
 fn write_union(value: &Value, [schema_field, list_field]: [&str; 2], out: &mut String) {
     let list = value.as_array().is_some();
     out.push_str(&format!("{{\"{schema_field}\":"));
-    write(FieldType::Schema, Some(value).filter(|_| !list), out);
+    write(FieldType::Schema, (!list).then_some(value), out);
     out.push_str(&format!(",\"{list_field}\":"));
     let all_strings = value.as_array().unwrap_or_default().iter().all(|item| item.as_str().is_some());
-    write(if all_strings { FieldType::Raw } else { FieldType::Schemas }, Some(value).filter(|_| list), out);
+    write(if all_strings { FieldType::Raw } else { FieldType::Schemas }, list.then_some(value), out);
     out.push('}');
 }
 

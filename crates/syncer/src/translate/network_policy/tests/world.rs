@@ -259,7 +259,7 @@ impl World {
                     let containers = self.pods[index].list("spec.containers");
                     ("http", containers.first().and_then(|it| it.list("ports")[0].int("containerPort")))
                 }
-                _ => ("sql", Some(5433).filter(|_| matches!(to, Role::Shared | Role::BesideShared))),
+                _ => ("sql", matches!(to, Role::Shared | Role::BesideShared).then_some(5433)),
             };
             Port { protocol, number, name: (protocol == "TCP" && named == Some(number)).then_some(name) }
         };
