@@ -30,7 +30,7 @@ def find_exposed(path: Path) -> Iterator[Path]:
         is_readable = stat.S_ISREG(mode) and mode & (stat.S_IRGRP | stat.S_IROTH)
         if is_readable and (path.suffix in _SECRET_SUFFIXES or _has_credential(_read_start(path))):
             yield path
-    except (FileNotFoundError, PermissionError):
+    except FileNotFoundError, PermissionError:
         # A running server has removed it, or it belongs to a container's user.
         return
 

@@ -4,7 +4,7 @@ source "$(dirname "$0")/lib.sh"
 project=$(dirname "$0")/fabric8
 
 if ! command -v mvn >/dev/null || ! command -v javac >/dev/null; then
-  echo "[skipped] fabric8.sh: needs Maven and JDK 11 or later"
+  echo "[skipped] fabric8.sh: needs Maven and JDK 25 or later"
   exit
 fi
 mvn --quiet --batch-mode --file "$project/pom.xml" dependency:build-classpath -Dmdep.outputFile="$PWD/classpath"

@@ -34,7 +34,7 @@ def run(command: str, env: Mapping[str, str], timeout: float) -> tuple[str, int 
             while chunk := _read(reader, deadline):
                 output += chunk
             exit_code = shell.wait(deadline - time.monotonic())
-        except (TimeoutError, subprocess.TimeoutExpired):
+        except TimeoutError, subprocess.TimeoutExpired:
             exit_code = None
         finally:
             if shell.returncode is None:

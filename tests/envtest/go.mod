@@ -1,7 +1,7 @@
 // An operator and its envtest suite. The versions equal those in tests/kube/kube, so that the two share Go's build cache.
 module allotment.invalid/tests/envtest
 
-go 1.26.0
+go 1.27.0
 
 require (
 	k8s.io/api v0.36.3

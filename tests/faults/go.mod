@@ -1,6 +1,6 @@
 // The fault test of replicas on etcd.
 module allotment.invalid/tests/faults
 
-go 1.26.0
+go 1.27.0
 
 require github.com/anishathalye/porcupine v1.3.1

@@ -19,7 +19,7 @@ const ARTIFACT_SHA256: &str = "77657f30b7e90d70f727712ce1c967f430fd6a5e9f458d32d
 
 /// Installs Keycloak and nginx if they are missing, and runs `tests/console/keycloak.soak.js`.
 pub(crate) fn check() -> Result<()> {
-    ensure!(is_installed("mvn"), "Keycloak needs Maven, and Java 17 or later; {}", install_hint("maven"));
+    ensure!(is_installed("mvn"), "Keycloak needs Maven, and Java 25 or later; {}", install_hint("maven"));
     let assets = std::path::absolute(assets_dir()?)?;
     let (keycloak, nginx) = (assets.join("keycloak"), assets.join("nginx"));
     ensure_installed(&keycloak, &[ARTIFACT], unpack)?;

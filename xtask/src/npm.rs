@@ -1,6 +1,5 @@
 //! Installs the dependencies of an npm package in the repository, and runs its scripts.
 
-use std::ffi::OsString;
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
@@ -19,15 +18,13 @@ pub(crate) const CONSOLE: &str = "tests/console";
 /// A package whose dependencies are installed.
 pub(crate) struct Package {
     dir: PathBuf,
-    /// A search path that has Node.js.
-    path: OsString,
 }
 
 impl Package {
     /// Installs Node.js and the locked dependencies if they are missing.
     pub(crate) fn install(dir: &str) -> Result<Self> {
-        let path = assets::system::prepend("PATH", assets::nodejs::ensure()?)?;
-        let package = Package { dir: root().join(dir), path };
+        assets::system::NODEJS.ensure()?;
+        let package = Package { dir: root().join(dir) };
 
         let locked = fs::read(package.dir.join("package-lock.json"))?;
         let stamp = package.dir.join("node_modules/.installed");
@@ -47,7 +44,7 @@ impl Package {
     /// Returns an `npm` command in the package's directory.
     pub(crate) fn npm(&self) -> Command {
         let mut command = Command::new("npm");
-        command.current_dir(&self.dir).env("PATH", &self.path).env("NPM_CONFIG_UPDATE_NOTIFIER", "false");
+        command.current_dir(&self.dir).env("NPM_CONFIG_UPDATE_NOTIFIER", "false");
         command
     }
 }

@@ -129,10 +129,9 @@ impl Requirement {
             "install micromamba, for example with `curl -L https://micro.mamba.pm/install.sh | bash`";
         let (apt, conda) = (system::has_apt(), is_installed("micromamba"));
         let (is_set, is_x86) = (|name| std::env::var_os(name).is_some(), system::IS_LINUX_X86);
-        let python = system::has_python() || apt;
         let (is_possible, fix) = match self {
             Self::Clients | Self::PackagedKubernetes if !is_x86 => (false, "use Linux on x86-64".to_owned()),
-            Self::Clients => (python, system::install_hint("python3")),
+            Self::Clients => (conda || system::has_python(), format!("install Python 3.15, or {MICROMAMBA}")),
             Self::Utilities => {
                 (apt || ["openssl", "xz"].into_iter().all(is_installed), system::install_hint("openssl xz"))
             }
@@ -142,9 +141,7 @@ impl Requirement {
             }
             Self::Promtool => (apt || is_set("PROMTOOL"), "run `export PROMTOOL=/path/to/promtool`".into()),
             Self::TransferImage => (apt, "use Debian, or a distribution with its packages".into()),
-            Self::Nodejs => {
-                (conda || (python && is_x86) || assets::nodejs::is_usable(), system::install_hint("nodejs npm"))
-            }
+            Self::Nodejs => (conda || system::has_nodejs(), format!("install Node.js 26, or {MICROMAMBA}")),
             Self::Browser => (
                 console::find_chromium().is_some() || (apt && rustix::process::geteuid().is_root()),
                 system::install_hint("chromium") + ", or set ALLOTMENT_CHROMIUM",
@@ -187,7 +184,7 @@ impl Requirement {
             Self::Nodejs => {
                 npm::Package::install(npm::OIDC)?;
                 npm::Package::install(npm::CONSOLE)?;
-                assets::nodejs::ensure()?.map(|dir| variable("PATH", dir)).unwrap_or_default()
+                Vec::new()
             }
             Self::Browser => console::chromium().map(drop).map(none)?,
             Self::ReleaseLinters => release::lints::install().map(none)?,

@@ -3,11 +3,14 @@
   <groupId>dev.allotment</groupId>
   <artifactId>fabric8-test</artifactId>
   <version>1</version>
+  <properties>
+    <maven.compiler.release>25</maven.compiler.release>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>io.fabric8</groupId>
       <artifactId>kubernetes-client</artifactId>
-      <version>7.3.1</version>
+      <version>8.0.0</version>
     </dependency>
   </dependencies>
 </project>

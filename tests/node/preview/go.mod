@@ -1,4 +1,4 @@
 // The application and a client for the test of previews.
 module allotment.invalid/tests/node/preview
 
-go 1.26.0
+go 1.27.0

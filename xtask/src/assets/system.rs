@@ -10,41 +10,66 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 
 use super::assets_dir;
-use super::node::{ensure_installed, unpack_debian_closure};
+use super::node::{ensure_installed, unpack_conda, unpack_debian_closure};
 use crate::run::output;
 
 /// The Go toolchain as a Go module, and the module's checksum in the format of go.sum.
-const GO_TOOLCHAIN: &str = "golang.org/toolchain@v0.0.1-go1.26.8.linux-amd64";
-const GO_TOOLCHAIN_SUM: &str = "h1:ZOmGe1OnfREDMIdb1Qi4G9JSuDPBLGExZMQ4nis1RXM=";
+const GO_TOOLCHAIN: &str = "golang.org/toolchain@v0.0.1-go1.27.3.linux-amd64";
+const GO_TOOLCHAIN_SUM: &str = "h1:r0ub+FnqzZxoWm/dSUOI9DcIqYWn/mNYGFJcv7PyBzs=";
 /// The oldest Go 1 release that builds the modules in `tests`.
-const MIN_GO_MINOR: u32 = 26;
+const MIN_GO_MINOR: u32 = 27;
 /// The pinned downloads exist only for this platform.
 pub(crate) const IS_LINUX_X86: bool = cfg!(all(target_os = "linux", target_arch = "x86_64"));
 
-pub(crate) const OPENSSL: Program = Program { packages: &["openssl"], is_usable: || is_installed("openssl") };
-pub(super) const PYTHON: Program = Program { packages: &["python3", "python3-pip-whl"], is_usable: has_python };
-pub(crate) const SHELLCHECK: Program =
-    Program { packages: &["shellcheck"], is_usable: || is_installed("shellcheck") || is_installed("micromamba") };
-pub(crate) const XZ: Program = Program { packages: &["xz-utils"], is_usable: || is_installed("xz") };
+/// The oldest releases that run the scripts in `tests`.
+const MIN_PYTHON: &str = "(3, 15)";
+const MIN_NODEJS_MAJOR: u32 = 26;
 
-/// A program that Debian packages can supply.
+pub(crate) const OPENSSL: Program = Program::from_debian("openssl", || is_installed("openssl"));
+pub(crate) const SHELLCHECK: Program =
+    Program::from_debian("shellcheck", || is_installed("shellcheck") || is_installed("micromamba"));
+pub(crate) const XZ: Program = Program::from_debian("xz-utils", || is_installed("xz"));
+pub(crate) const PYTHON: Program = Program::from_conda("python=3.15", has_python);
+pub(crate) const NODEJS: Program = Program::from_conda("nodejs=26", has_nodejs);
+
+/// A program that a package can supply.
 pub(crate) struct Program {
-    packages: &'static [&'static str],
+    source: Source,
+    package: &'static str,
     is_usable: fn() -> bool,
 }
 
+enum Source {
+    Debian,
+    /// conda-forge, for programs that are too old in Debian.
+    Conda,
+}
+
 impl Program {
-    /// Unpacks the packages if the program is missing.
+    const fn from_debian(package: &'static str, is_usable: fn() -> bool) -> Self {
+        Program { source: Source::Debian, package, is_usable }
+    }
+
+    const fn from_conda(package: &'static str, is_usable: fn() -> bool) -> Self {
+        Program { source: Source::Conda, package, is_usable }
+    }
+
+    /// Unpacks the package if the program is missing or too old.
     pub(crate) fn ensure(&self) -> Result<()> {
         if (self.is_usable)() {
             return Ok(());
         }
-        ensure_installed(&self.dir()?, self.packages, unpack_debian_closure)
-            .with_context(|| format!("cannot unpack Debian's {}; install it yourself", self.packages[0]))
+        let unpack = match self.source {
+            Source::Debian => unpack_debian_closure,
+            Source::Conda => unpack_conda,
+        };
+        ensure_installed(&self.dir()?, &[self.package], unpack)
+            .with_context(|| format!("cannot unpack the package {}; install it yourself", self.package))
     }
 
     fn dir(&self) -> Result<PathBuf> {
-        Ok(std::path::absolute(assets_dir()?)?.join("system").join(self.packages[0]))
+        let name = self.package.replace('=', "-");
+        Ok(std::path::absolute(assets_dir()?)?.join("system").join(name))
     }
 }
 
@@ -56,10 +81,17 @@ pub(crate) fn extend_search_paths(task: &mut Command) -> Result<()> {
         // GOROOT would make the new `go` use the tools of an older one.
         task.env_remove("GOROOT");
     }
-    for program in [OPENSSL, PYTHON, SHELLCHECK, XZ].iter().filter(|program| !(program.is_usable)()) {
+
+    let library_dirs = ["usr/lib", "lib"].map(|lib| format!("{lib}/{}-linux-gnu", std::env::consts::ARCH));
+    for program in [OPENSSL, SHELLCHECK, XZ, PYTHON, NODEJS].iter().filter(|program| !(program.is_usable)()) {
         let dir = program.dir()?;
-        programs.push(dir.join("usr/bin"));
-        libraries.extend(["usr/lib", "lib"].map(|lib| dir.join(format!("{lib}/{}-linux-gnu", std::env::consts::ARCH))));
+        match program.source {
+            Source::Debian => {
+                programs.push(dir.join("usr/bin"));
+                libraries.extend(library_dirs.iter().map(|lib| dir.join(lib)));
+            }
+            Source::Conda => programs.push(dir.join("bin")),
+        }
     }
     task.env("PATH", prepend("PATH", programs)?).env("LD_LIBRARY_PATH", prepend("LD_LIBRARY_PATH", libraries)?);
     Ok(())
@@ -70,7 +102,7 @@ pub(crate) fn ensure_go() -> Result<()> {
     if has_go() {
         return Ok(());
     }
-    ensure_installed(&go_dir()?, &[GO_TOOLCHAIN], unpack_go).context("cannot install Go; put Go 1.26 or later on PATH")
+    ensure_installed(&go_dir()?, &[GO_TOOLCHAIN], unpack_go).context("cannot install Go; put Go 1.27 or later on PATH")
 }
 
 /// Returns the path of a program in `PATH`.
@@ -97,22 +129,23 @@ pub(crate) fn install_hint(packages: &str) -> String {
     }
 }
 
-/// Returns the unpacked wheel of pip, if this machine's Python cannot put pip into a virtual environment.
-pub(super) fn pip_wheel() -> Result<Option<PathBuf>> {
-    if has_python() {
-        return Ok(None);
-    }
-    let wheels = PYTHON.dir()?.join("usr/share/python-wheels");
-    let files = wheels.read_dir().with_context(|| format!("cannot read {}", wheels.display()))?;
-    Ok(files.flatten().find(|file| file.file_name().to_string_lossy().starts_with("pip-")).map(|file| file.path()))
-}
-
 fn go_dir() -> Result<PathBuf> {
     Ok(std::path::absolute(assets_dir()?)?.join("go"))
 }
 
 pub(crate) fn has_python() -> bool {
-    output(Command::new("python3").args(["-c", "import ensurepip, venv"])).is_ok()
+    let probe = format!("import ensurepip, sys, venv; assert sys.version_info >= {MIN_PYTHON}");
+    output(Command::new("python3").args(["-c", &probe])).is_ok()
+}
+
+pub(crate) fn has_nodejs() -> bool {
+    let version = output(Command::new("node").arg("--version")).unwrap_or_default();
+    nodejs_major(&version).is_some_and(|major| major >= MIN_NODEJS_MAJOR) && is_installed("npm")
+}
+
+fn nodejs_major(version: &str) -> Option<u32> {
+    let (major, _) = version.strip_prefix('v')?.split_once('.')?;
+    major.parse().ok()
 }
 
 pub(crate) fn has_go() -> bool {
@@ -163,5 +196,11 @@ mod tests {
     fn reads_go_versions() {
         let versions = ["go1.26.8\n", "go1.27rc1\n", "go1.9\n", "devel", ""];
         assert_eq!(versions.map(go_minor), [Some(26), Some(27), Some(9), None, None]);
+    }
+
+    #[test]
+    fn reads_nodejs_versions() {
+        let versions = ["v18.20.4\n", "v26.15.1\n", "26.1", ""];
+        assert_eq!(versions.map(nodejs_major), [Some(18), Some(26), None, None]);
     }
 }
