@@ -70,8 +70,7 @@ impl Pass<'_> {
             let condition = json!({"type": type_, "status": "True", "reason": "NodePool", "message": message});
             let patch = json!({"metadata": {"uid": request.uid}, "status": {"conditions": [condition]}});
             let api = Rest::new(&cluster.client, REQUESTS);
-            let path = format!("{}/approval", request.name);
-            api.patch(&path, &patch).await.map_err(cannot("approve a certificate"))?;
+            api.patch_subresource("approval", &request.name, &patch).await.map_err(cannot("approve a certificate"))?;
             cluster.requests[index].state = state;
         }
         for node in cluster.nodes.iter().filter(|node| node.pool().is_none()) {

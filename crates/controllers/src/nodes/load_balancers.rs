@@ -137,5 +137,5 @@ async fn set_status(cluster: &Cluster, service: &Value, status: Value) -> Result
     let name = service.text("metadata.name");
     let patch = json!({"status": {"loadBalancer": {"ingress": status.field("ingress")}}});
     let services = Rest::new(&cluster.client, format!("/api/v1/namespaces/{namespace}/services"));
-    services.patch(&format!("{name}/status"), &patch).await.map_err(cannot("write the status of a Service"))
+    services.patch_subresource("status", name, &patch).await.map_err(cannot("write the status of a Service"))
 }

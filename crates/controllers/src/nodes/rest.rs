@@ -2,7 +2,7 @@
 
 use allotment_fields::Fields as _;
 use allotment_framework::{Operation, is_not_found, with_timeout};
-use kube::api::{DynamicObject, GetParams, ListParams};
+use kube::api::{DynamicObject, GetParams, ListParams, Patch, PatchParams};
 use kube::core::Request;
 use kube::{Client, Result};
 use serde_json::Value;
@@ -47,9 +47,16 @@ impl<'a> Rest<'a> {
         self.write("", &Operation::Create(&object.to_string())).await
     }
 
-    /// Sends a merge patch. `name` can end with a subresource.
+    /// Sends a merge patch.
     pub async fn patch(&self, name: &str, patch: &Value) -> Result<()> {
         self.write(name, &Operation::Patch(patch.to_string().into())).await
+    }
+
+    /// Sends a merge patch to a subresource.
+    pub(super) async fn patch_subresource(&self, subresource: &str, name: &str, patch: &Value) -> Result<()> {
+        let params = PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
+        let request = self.collection.patch_subresource(subresource, name, &params, &Patch::Merge(patch));
+        self.send(request).await.map(drop)
     }
 
     /// Deletes the object with this metadata, unless it is terminating or gone.
