@@ -13,6 +13,8 @@ add() {
 add_libraries() {
     { ldd /bin/sh "$@" 2> /dev/null || true; } | grep --only-matching '/[^ :]* ' | sort --unique |
         xargs --no-run-if-empty cp --parents --dereference --target-directory "$DIR/files" || true
+    # The loader needs its cache for libraries outside its default directories.
+    install -D --mode 0644 /etc/ld.so.cache "$DIR/files/etc/ld.so.cache"
 }
 
 add_busybox() {

@@ -70,17 +70,15 @@ pub(crate) fn build(options: Options) -> Result<()> {
 /// Writes the image's files to a tar archive in `staging`, and returns its path.
 fn write_layer(staging: &Path, program: &Path, options: &Options) -> Result<PathBuf> {
     let (files, layer) = (staging.join("files"), staging.join("layer.tar"));
-    // ldd omits the loader for some Go programs that need it.
-    let mut libraries = BTreeSet::from_iter(Some(PathBuf::from(platform()?.loader)).filter(|path| path.exists()));
+    let mut libraries = BTreeSet::new();
     for program in std::iter::once(program).chain(options.with.iter().map(PathBuf::as_path)) {
         stage(&files, &installed_path(program)?, program)?;
         // ldd fails for a static program, and then lists nothing.
         let listing = Command::new("ldd").arg(program).output().context("cannot run ldd")?.stdout;
         libraries.extend(parse_ldd(&String::from_utf8_lossy(&listing)).context(program.display().to_string())?);
     }
-    for library in &libraries {
-        stage(&files, library.strip_prefix("/")?, library)?;
-    }
+    stage_libraries(&files, &libraries)?;
+
     let bundle = CA_BUNDLES.iter().map(Path::new).find(|path| path.exists());
     let bundle = bundle.context("this machine has no CA certificates; install the package ca-certificates")?;
     stage(&files, Path::new(CA_BUNDLES[0]).strip_prefix("/")?, bundle)?;
@@ -99,6 +97,30 @@ fn write_layer(staging: &Path, program: &Path, options: &Options) -> Result<Path
         run(tar(&files, &layer).args(owner).args([mode, "--append", dir]))?;
     }
     Ok(layer)
+}
+
+/// Adds the loader and `libraries` to the image's `files`.
+fn stage_libraries(files: &Path, libraries: &BTreeSet<PathBuf>) -> Result<()> {
+    // ldd omits the loader for some Go programs that need it.
+    let loader = Path::new(platform()?.loader);
+    if loader.exists() {
+        stage(files, loader.strip_prefix("/")?, loader)?;
+    }
+
+    for library in libraries {
+        stage(files, &library_path(library, libraries)?, library)?;
+    }
+    Ok(())
+}
+
+/// Returns the path of `library` in the image, which is beside the C library.
+///
+/// The image has no `ld.so.cache`, so the loader would miss another directory, such as that of a compiler in `/opt`.
+fn library_path(library: &Path, libraries: &BTreeSet<PathBuf>) -> Result<PathBuf> {
+    let libc = libraries.iter().find(|library| library.ends_with("libc.so.6"));
+    let libc = libc.context("the program does not use glibc")?;
+    let name = library.file_name().with_context(|| format!("{} is no file", library.display()))?;
+    Ok(libc.strip_prefix("/")?.with_file_name(name))
 }
 
 fn installed_path(program: &Path) -> Result<PathBuf> {
@@ -139,6 +161,14 @@ mod tests {
         let listing = "\tlinux-vdso.so.1 (0x7f00)\n\tlibc.so.6 => /my lib/libc.so.6 (0x7f01)\n";
         assert_eq!(parse_ldd(listing).unwrap(), [Path::new("/my lib/libc.so.6")]);
         assert!(parse_ldd("\tlibz.so.1 => not found\n").unwrap_err().to_string().contains("libz.so.1"));
+    }
+
+    #[test]
+    fn library_outside_the_default_directories_moves_beside_libc() {
+        let (libc, libgcc) = (Path::new("/lib64/libc.so.6"), Path::new("/opt/gcc/lib/libgcc_s.so.1"));
+        let libraries = BTreeSet::from([libc.to_owned(), libgcc.to_owned()]);
+        assert_eq!(library_path(libc, &libraries).unwrap(), Path::new("lib64/libc.so.6"));
+        assert_eq!(library_path(libgcc, &libraries).unwrap(), Path::new("lib64/libgcc_s.so.1"));
     }
 
     #[test]
