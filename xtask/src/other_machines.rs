@@ -61,15 +61,8 @@ fn cargo(dir: &Path, subcommand: &str, target: &str) -> Result<Command> {
     let inherited = std::env::var_os("PATH").unwrap_or_default();
     let tools = [dir.join("rust/bin"), dir.join("zig/bin")];
     let mut command = low_priority(dir.join("zig/bin/cargo-zigbuild"));
-    command.args([
-        subcommand,
-        "--locked",
-        "--ignore-rust-version",
-        "--package=allot",
-        "-Zbuild-std",
-        "--target",
-        target,
-    ]);
+    command.args([subcommand, "--locked", "--package=allot", "-Zbuild-std", "--target", target]);
+    command.arg("--ignore-rust-version");
     command.env("PATH", std::env::join_paths(tools.into_iter().chain(std::env::split_paths(&inherited)))?);
     command.env("CARGO", dir.join("rust/bin/cargo")).env("CARGO_TARGET_DIR", build_dir()?);
     // Under `cargo run`, this variable would give the compiler the libraries of rustup's toolchain, and thus its sysroot.
