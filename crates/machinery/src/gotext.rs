@@ -3,7 +3,20 @@
 //! As in `k8s.io/apimachinery/pkg/util/json`, an integer literal that fits is an `int64`, and any other number is a
 //! `float64`.
 
+use std::sync::LazyLock;
+
+use regex_syntax::hir::{Class, ClassUnicode, HirKind};
+
 use crate::json::{Number, Value};
+
+/// The Unicode categories that Go prints: letters, marks, numbers, punctuation and symbols.
+static PRINTABLE: LazyLock<ClassUnicode> = LazyLock::new(|| {
+    let pattern = regex_syntax::parse(r"[\pL\pM\pN\pP\pS]").expect("the pattern is valid");
+    match pattern.into_kind() {
+        HirKind::Class(Class::Unicode(class)) => class,
+        other => unreachable!("{other:?} is not a class of characters"),
+    }
+});
 
 /// Formats a number like Go's `%v`. Floats use their shortest form, with an exponent below 1e-4 and from 1e6 up.
 pub(crate) fn go_number(number: &Number) -> String {
@@ -49,12 +62,13 @@ pub fn go_quote(text: &str) -> String {
 }
 
 /// Returns whether the character is printable according to Go's `unicode.IsPrint`.
-pub(crate) fn is_printable(character: char) -> bool {
+pub fn is_printable(character: char) -> bool {
     if character.is_ascii() {
         return matches!(character, ' '..='~');
     }
-    // Prefix a letter, because `escape_debug` escapes a combining mark at the start of a string.
-    ["a", character.encode_utf8(&mut [0; 4])].concat().escape_debug().count() == 2
+    let ranges = PRINTABLE.ranges();
+    let index = ranges.partition_point(|range| range.end() < character);
+    ranges.get(index).is_some_and(|range| range.start() <= character)
 }
 
 /// Formats a list of strings like Go's `%q`: `["a" "b"]`.

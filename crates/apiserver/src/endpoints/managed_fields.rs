@@ -8,6 +8,7 @@ use std::cell::OnceCell;
 use std::sync::Arc;
 
 use allotment_machinery::apply::{FieldManager, FieldSet, Managers, TypeRef, Versions, set_managers};
+use allotment_machinery::gotext::is_printable;
 use allotment_machinery::json::{Map, Value};
 use allotment_machinery::object::metadata_mut;
 
@@ -35,11 +36,6 @@ pub(crate) fn manager_name(field_manager: &str, user_agent: &str) -> String {
         name.push(character);
     }
     name
-}
-
-/// Mirrors Go's `unicode.IsPrint`, which accepts no whitespace except the ASCII space.
-fn is_printable(character: char) -> bool {
-    character == ' ' || !character.is_control() && !character.is_whitespace()
 }
 
 /// A kind's versions, as the field manager of one endpoint sees them.
