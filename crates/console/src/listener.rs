@@ -81,7 +81,7 @@ async fn serve_connection(socket: TcpStream, marker: Weak<()>, handler: Handler)
     let service = service_fn(move |request| handler(request, Connection(marker.clone())).map(Ok::<_, Infallible>));
     let mut builder = http1::Builder::new();
     // The timer enables the timeout for request headers.
-    builder.timer(TokioTimer::new()).max_buf_size(MAX_HEADER_BYTES);
+    builder.timer(TokioTimer::new()).max_buf_size(MAX_HEADER_BYTES).max_header_size(MAX_HEADER_BYTES);
     // An error means that the browser has left.
     let _ = builder.serve_connection(TokioIo::new(socket), service).await;
 }

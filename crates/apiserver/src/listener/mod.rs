@@ -20,7 +20,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use http::{Request, Response, StatusCode};
+use http::{HeaderValue, Request, Response, StatusCode, Version, header};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use hyper::rt::Executor;
@@ -345,6 +345,10 @@ struct ConnectionService {
 impl ConnectionService {
     async fn handle(self: Arc<Self>, mut request: Request<Incoming>) -> Result<Response<TrackedBody>, Infallible> {
         let guard = self.state.begin();
+        if has_oversized_headers(&request) {
+            return Ok(headers_too_large().map(|body| TrackedBody::new(body, guard)));
+        }
+
         let extensions = request.extensions_mut();
         if let Ok(stream) = Arc::clone(&self.streams).acquire_owned().await {
             extensions.insert(StreamPermit { _permit: Arc::new(stream) });
@@ -364,6 +368,19 @@ impl ConnectionService {
         }
         Ok(response.map(|body| TrackedBody::new(body, guard)))
     }
+}
+
+/// With HTTP/1.1, hyper checks its limit only between reads, and one read can double the size of its buffer.
+fn has_oversized_headers(request: &Request<Incoming>) -> bool {
+    let sizes = request.headers().iter().map(|(name, value)| name.as_str().len() + value.len());
+    request.version() < Version::HTTP_2 && sizes.sum::<usize>() > MAX_HEADER_BYTES as usize
+}
+
+fn headers_too_large() -> Response<ResponseBody> {
+    let mut response = Response::new(ResponseBody::empty());
+    *response.status_mut() = StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE;
+    response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+    response
 }
 
 /// A request's stream permit, released when all of its work has finished.
