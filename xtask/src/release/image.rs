@@ -165,7 +165,8 @@ mod tests {
 
     #[test]
     fn library_outside_the_default_directories_moves_beside_libc() {
-        let (libc, libgcc) = (Path::new("/lib64/libc.so.6"), Path::new("/opt/gcc/lib/libgcc_s.so.1"));
+        let libc = Path::new("/lib64/libc.so.6");
+        let libgcc = Path::new("/opt/gcc/lib/libgcc_s.so.1");
         let libraries = BTreeSet::from([libc.to_owned(), libgcc.to_owned()]);
         assert_eq!(library_path(libc, &libraries).unwrap(), Path::new("lib64/libc.so.6"));
         assert_eq!(library_path(libgcc, &libraries).unwrap(), Path::new("lib64/libgcc_s.so.1"));
