@@ -248,6 +248,7 @@ fn rejects_invalid_settings() {
         let error = OidcAuthenticator::new(config).expect_err(flag).to_string();
         assert!(error.starts_with(&format!("{flag}: ")), "{error}");
     };
+    check("--oidc-required-claim", |config| config.issuer_url = "https://token.actions.githubusercontent.com".into());
     check("--oidc-issuer-url", |config| config.issuer_url = "http://127.0.0.1:1".into());
     check("--oidc-issuer-url", |config| config.issuer_url = "https://user:password@127.0.0.1:1".into());
     check("--oidc-issuer-url", |config| config.issuer_url += "/?a=b");

@@ -52,7 +52,12 @@ impl OidcAuthenticator {
     /// Fails if a setting is invalid.
     pub fn new(config: OidcConfig) -> Result<Self, OidcConfigError> {
         if structured::is_public(&config) && config.required_claims.is_empty() {
-            tracing::warn!("anyone can get a token from the OIDC issuer; restrict logins with --oidc-required-claim");
+            let cause = format!(
+                "must be set, because anyone can get a token from {}; name your organization, such as hd=DOMAIN for \
+                 Google or repository_owner=NAME for GitHub",
+                config.issuer_url
+            );
+            return Err(OidcConfigError { flag: "required-claim", cause });
         }
         Ok(OidcAuthenticator { issuers: vec![Issuer::new(config, structured::Extras::default())?] })
     }
