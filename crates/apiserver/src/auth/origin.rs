@@ -12,7 +12,8 @@
 //!
 //! # Guarantees
 //! - Only the owner can create or change a managed account, impersonate it or get a token for it.
-//! - A token, token Secret or webhook has no effect while its origin does not exist, or its epoch has ended.
+//! - A token, token Secret or webhook has no effect while its origin does not exist, or its epoch has ended. The
+//!   exception is a webhook that calls the cluster's own Pods.
 //! - Only the owner and the cluster's administrators can delete a managed account.
 
 use allotment_fields::Fields as _;
@@ -447,8 +448,7 @@ fn record(
 
 /// Returns why a webhook in the object `kind`/`name` must not be called, if the access of its origin has ended.
 ///
-/// A webhook that was configured with a Pod's token stays if it calls the cluster's Pods, which a revocation leaves
-/// running. Otherwise every revocation would turn off the webhooks of all operators.
+/// A webhook that calls the cluster's Pods belongs to the cluster, because a revocation leaves those Pods running.
 pub(crate) async fn check_webhook(
     cx: &Context,
     (kind, name): (&str, &str),
@@ -457,16 +457,19 @@ pub(crate) async fn check_webhook(
 ) -> Result<Option<String>, ApiError> {
     let Some(managed) = cx.server.managed_accounts(&cx.tenant) else { return Ok(None) };
     let Some(origin) = origin else { return Ok(None) };
-    if managed.is_pod_account(Origin::parse(origin).account) && target.is_in_cluster(cx).await? {
-        return Ok(None);
-    }
     let account = managed.live_account(&cx.server, &cx.tenant, origin).await.map_err(lookup_failed)?;
     if account.is_some() {
         return Ok(None);
     }
+
+    let runs_pods = cx.server.pod_host(&cx.tenant.tenant).is_some();
+    if runs_pods && target.is_in_cluster(cx).await? {
+        return Ok(None);
+    }
     Ok(Some(format!(
-        "the access with which it was configured has ended; review {kind} {name}, then remove the webhook, or \
-         keep it by removing the annotation {ORIGIN}"
+        "the access with which it was configured has ended; review {kind} {name}, then remove the webhook, or take \
+         it over with `kubectl annotate {} {name} {ORIGIN}-`",
+        kind.to_lowercase()
     )))
 }
 

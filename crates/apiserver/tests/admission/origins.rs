@@ -359,15 +359,37 @@ async fn webhook_of_a_revoked_user_is_not_called_until_it_is_adopted() {
     assert_eq!(server.take_requests().len(), 2);
 
     cluster.revoke_bob().await;
-    let response = cluster.fixture.raw(request(&cluster.owner, "POST", CONFIG_MAPS, &config_map("after"), &[])).await;
-    assert_eq!((response.status().as_u16(), server.take_requests().len()), (201, 0));
-    let warning = response.headers()["warning"].to_str().expect("text");
-    assert!(warning.contains("has ended; review MutatingWebhookConfiguration c"), "{warning}");
+    let refused = cluster.send(&cluster.owner, "POST", CONFIG_MAPS, &config_map("after")).await;
+    assert_fails(&refused, 500, "`kubectl annotate mutatingwebhookconfiguration c allotment.dev/access-`");
+
+    // The configurations stay writable, so a former user cannot lock the cluster.
+    assert_eq!(cluster.send(&cluster.owner, "DELETE", &format!("{}/c", paths[0]), &Value::Null).await.code, 200);
+    let refused = cluster.send(&cluster.owner, "POST", CONFIG_MAPS, &config_map("after")).await;
+    assert_fails(&refused, 500, "has ended; review ValidatingWebhookConfiguration c");
+    assert!(server.take_requests().is_empty());
 
     let adopted = cluster.send(&cluster.owner, "PATCH", &format!("{}/c", paths[1]), &without_origin()).await;
     assert_eq!(adopted.body.entry("metadata.annotations", ORIGIN).unwrap_or_default(), "access-owner");
     cluster.create(&cluster.owner, CONFIG_MAPS, &config_map("adopted")).await;
     assert_eq!(server.take_requests().len(), 1);
+}
+
+#[tokio::test]
+async fn optional_webhook_of_a_revoked_user_is_skipped_with_a_warning() {
+    let cluster = Cluster::new().await;
+    let server = WebhookServer::start(|_, _| json!({"allowed": true})).await;
+    let webhook = json!({
+        "name": "bob.example.com", "clientConfig": (server.client_config("/")), "rules": [(rule("configmaps"))],
+        "sideEffects": "None", "admissionReviewVersions": ["v1"], "failurePolicy": "Ignore"
+    });
+    let path = format!("/clusters/a{}/mutatingwebhookconfigurations", super::GROUP);
+    cluster.create(&cluster.bob, &path, &json!({"metadata": {"name": "c"}, "webhooks": [webhook]})).await;
+
+    cluster.revoke_bob().await;
+    let response = cluster.fixture.raw(request(&cluster.owner, "POST", CONFIG_MAPS, &config_map("after"), &[])).await;
+    assert_eq!((response.status().as_u16(), server.take_requests().len()), (201, 0));
+    let warning = response.headers()["warning"].to_str().expect("text");
+    assert!(warning.contains("has ended; review MutatingWebhookConfiguration c"), "{warning}");
 }
 
 #[tokio::test]

@@ -124,12 +124,32 @@ async fn deleting_the_pod_account_ends_everything_but_webhooks_in_the_cluster() 
     cluster.0.create(MANAGED, with_epoch("access-pods", "second")).await;
     assert_eq!([cluster.code(&token).await, cluster.code(&cluster.pod_token().await).await], [401, 200]);
 
-    assert_eq!(cluster.send(&bob, "POST", &maps, &config_map("after")).await.code, 201);
+    assert_fails(&cluster.send(&bob, "POST", &maps, &config_map("after")).await, 500, "has ended");
     assert!(server.take_requests().is_empty());
-    assert_fails(&cluster.send(&bob, "POST", &secrets, &named("s")).await, 500, "failed calling webhook");
+    assert_fails(&cluster.send(&bob, "POST", &secrets, &named("s")).await, 500, "failed to call webhook");
     let alias = json!({"metadata": {"name": "hooks"}, "spec": {"type": "ExternalName", "externalName": "localhost"}});
     cluster.0.create(&format!("{DEFAULT}/services"), alias).await;
-    assert_eq!(cluster.send(&bob, "POST", &secrets, &named("s")).await.code, 201);
+    assert_fails(&cluster.send(&bob, "POST", &secrets, &named("s")).await, 500, "has ended");
+}
+
+#[tokio::test]
+async fn webhook_that_calls_the_clusters_pods_outlasts_its_installer() {
+    let cluster = Cluster::new().await;
+    let bob = cluster.0.create(&format!("{MANAGED}/access-bob/token"), json!({"spec": {}})).await;
+    let webhook = json!({
+        "name": "hook.example.com", "clientConfig": {"service": {"namespace": "default", "name": "hooks"}},
+        "rules": [(rule("configmaps"))], "sideEffects": "None", "admissionReviewVersions": ["v1"]
+    });
+    let configuration = json!({"metadata": {"name": "policy"}, "webhooks": [webhook]});
+    let path = format!("{ROOT}{GROUP}/validatingwebhookconfigurations");
+    assert_eq!(cluster.send(&bob.text("status.token"), "POST", &path, &configuration).await.code, 201);
+
+    cluster.0.delete(&format!("{MANAGED}/access-bob")).await;
+
+    // The Service is missing, so this error shows that the server has tried the call.
+    let token = cluster.pod_token().await;
+    let response = cluster.send(&token, "POST", &format!("{DEFAULT}/configmaps"), &config_map("after")).await;
+    assert_fails(&response, 500, "failed to call webhook");
 }
 
 #[tokio::test(start_paused = true)]

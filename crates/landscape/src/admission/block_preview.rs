@@ -12,7 +12,8 @@ use allotment_core::write::ObjectKey;
 use allotment_fields::Fields as _;
 use allotment_machinery::json::{self, Value};
 use allotment_machinery::sync::IgnorePoison as _;
-use allotment_store::{ListQuery, Resource, Scope};
+use allotment_store::{Key, ListQuery, Resource, Scope, Store, Tenant};
+use allotment_syncer::is_virtual;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kube::ResourceExt as _;
@@ -117,14 +118,40 @@ async fn find_dependents(context: &Context, identity: &Identity, user: &str) -> 
         let scope = Scope { tenant: tenant.clone(), resource: Resource::new(resource, group), namespace: None };
         let page = server.store().list(ListQuery { scope, at: None, after: None, limit: 0 }).await.ok()?;
         for entry in &page.entries {
-            let Some(origin) = origin_of(&json::parse(&entry.body()).ok()?) else { continue };
+            let object = json::parse(&entry.body()).ok()?;
+            let Some(origin) = origin_of(&object) else { continue };
             let origin = Origin::parse(&origin);
-            if origin.account == identity.account && (!identity.is_shared || origin.person == Some(user)) {
+            let is_theirs = origin.account == identity.account && (!identity.is_shared || origin.person == Some(user));
+            if is_theirs && !calls_only_pods(server.store().as_ref(), &tenant, &object).await? {
                 found.push(format!("{noun} {}", ObjectKey::new(&*entry.namespace, &*entry.name)));
             }
         }
     }
     Some(found)
+}
+
+/// Returns whether an object has webhooks that all call the cluster's Pods, or `None` if the cluster cannot be read.
+async fn calls_only_pods(store: &dyn Store, tenant: &Tenant, object: &Value) -> Option<bool> {
+    let conversion = object.at(&["spec", "conversion", "webhook"]);
+    let webhooks: Vec<&Value> = object.list("webhooks").iter().chain(conversion).collect();
+    if webhooks.is_empty() || !is_virtual(tenant) {
+        return Some(false);
+    }
+
+    for webhook in webhooks {
+        let Some(reference) = webhook.at(&["clientConfig", "service"]) else { return Some(false) };
+        let key = Key {
+            tenant: tenant.clone(),
+            resource: Resource::new("services", ""),
+            namespace: reference.text("namespace").into(),
+            name: reference.text("name").into(),
+        };
+        let Some(service) = store.get(&key).await.ok()? else { continue };
+        if json::parse(&service.body()).ok()?.text("spec.type") == "ExternalName" {
+            return Some(false);
+        }
+    }
+    Some(true)
 }
 
 /// A token Secret has its origin in the token.

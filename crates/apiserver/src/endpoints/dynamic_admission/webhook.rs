@@ -19,6 +19,7 @@ use crate::builtin::accessors::{int, items, object, string, strings};
 use crate::builtin::admissionregistration::GROUP;
 use crate::builtin::admissionregistration::client_config::REVIEW_VERSIONS;
 use crate::builtin::admissionregistration::expressions::{Compiler, Expression};
+use crate::server::Context;
 use crate::status::ApiError;
 use crate::webhook::{self, CallError, Target};
 
@@ -164,11 +165,9 @@ impl Webhook {
     ) -> Result<Option<JsonPatch>, ApiError> {
         let cx = request.cx;
         let kind = if is_mutating { "MutatingWebhookConfiguration" } else { "ValidatingWebhookConfiguration" };
-        // The failure policy does not apply, so that a revoked user cannot keep blocking writes.
         let ended = origin::check_webhook(cx, (kind, &self.configuration), self.origin.as_deref(), &self.target);
         if let Some(cause) = ended.await? {
-            cx.warn(format!("skipped webhook {}: {cause}", go_quote(&self.name)));
-            return Ok(None);
+            return self.failed_permanently(cx, &cause);
         }
         if may_wake(request) {
             Box::pin(webhook::wake(cx, &view.resource.kind, &self.target)).await?;
@@ -178,10 +177,8 @@ impl Webhook {
         let review = match webhook::call(cx, &view.resource.kind, &self.target, review, self.timeout).await {
             Ok(review) => review,
             Err(CallError::Aborted(error)) => return Err(error),
-            // This failure is permanent and particular to this server, so it must not go unnoticed.
             Err(CallError::Blocked { cause, .. }) if self.fails_open => {
-                cx.warn(format!("skipped webhook {}: {cause}", go_quote(&self.name)));
-                return Ok(None);
+                return self.failed_permanently(cx, &cause.to_string());
             }
             Err(error) => return self.failed(&format!("failed to call webhook: {error}")),
         };
@@ -198,6 +195,14 @@ impl Webhook {
             }
             None => Ok(None),
         }
+    }
+
+    /// Like [`Self::failed`], for a cause that is particular to this server and so must not go unnoticed.
+    fn failed_permanently(&self, cx: &Context, cause: &str) -> Result<Option<JsonPatch>, ApiError> {
+        if self.fails_open {
+            cx.warn(format!("skipped webhook {}: {cause}", go_quote(&self.name)));
+        }
+        self.failed(cause)
     }
 
     fn failed(&self, cause: &str) -> Result<Option<JsonPatch>, ApiError> {
