@@ -121,7 +121,7 @@ spec:
                 nullable: true
                 type: string
               permissionCeiling:
-                description: Maximum permissions that an AccessRequest can receive on Clusters with this Purpose. If unset, this Purpose imposes no limit, unless it is dedicated and a request overrides that. A default ceiling then applies.
+                description: Maximum permissions that an AccessRequest can receive on Clusters with this Purpose. If unset, this Purpose imposes no limit. A shared Cluster whose Purposes have no ceiling gets a default one.
                 items:
                   description: An RBAC rule that limits the permissions of AccessRequests.
                   properties:

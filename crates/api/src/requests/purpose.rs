@@ -85,7 +85,7 @@ pub struct PurposeSpec {
     #[schemars(range(min = 0, max = 100))]
     pub warm: Option<i32>,
     /// Maximum permissions that an AccessRequest can receive on Clusters with this Purpose. If unset, this Purpose
-    /// imposes no limit, unless it is dedicated and a request overrides that. A default ceiling then applies.
+    /// imposes no limit. A shared Cluster whose Purposes have no ceiling gets a default one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub permission_ceiling: Option<Vec<CeilingRule>>,

@@ -371,6 +371,11 @@ fn check_ceilings(
             if !prefix.is_empty() && missing.resources.iter().any(|it| WEBHOOK_RESOURCES.contains(&it.as_str())) {
                 message += "; to configure webhooks, list their groups in spec.apiGroups of the ClusterRequest";
             }
+            if index.purpose(&purpose).is_some_and(|purpose| purpose.permission_ceiling.is_none()) {
+                let ceiling = super::default_ceiling::render_with(&missing);
+                message +=
+                    &format!("; the Purpose sets none, so the default applies; this one adds that rule: {ceiling}");
+            }
             return Err(Refused::new(AccessReason::ExceedsCeiling, message));
         }
     }

@@ -1,17 +1,25 @@
-//! The permission ceiling of a Cluster that is shared although one of its Purposes is dedicated.
-//!
-//! A dedicated Purpose needs no ceiling, but any request can override it with `dedicated: false`.
+//! The permission ceiling of a shared Cluster whose Purposes have none.
 
 use allotment_api::requests::{CeilingRule, CeilingScope, ClusterCeiling};
-
-use crate::requests::RequestIndex;
+use allotment_machinery::rbac::PolicyRule;
+use serde_json::json;
 
 const ADMINISTRATOR_GROUPS: [&str; 2] = ["system:masters", "kubeadm:cluster-admins"];
 
-/// Returns the ceiling for a shared Cluster whose Purposes have none, if one of them is dedicated.
-pub(crate) fn default_ceiling(index: &RequestIndex, purposes: &[String]) -> Option<ClusterCeiling> {
-    let is_dedicated = |name: &&String| index.purpose(name).is_some_and(|purpose| purpose.dedicated == Some(true));
-    Some(ClusterCeiling { purpose: purposes.iter().find(is_dedicated)?.clone(), rules: rules() })
+/// Returns the default ceiling, in the name of the first Purpose.
+pub(crate) fn default_ceiling(purposes: &[String]) -> Option<ClusterCeiling> {
+    Some(ClusterCeiling { purpose: purposes.first()?.clone(), rules: rules() })
+}
+
+/// Returns, as JSON, a `permissionCeiling` that allows `missing` beside all that the default one allows.
+pub(super) fn render_with(missing: &PolicyRule) -> String {
+    let PolicyRule { verbs, api_groups, resources, resource_names, non_resource_urls } = missing.clone();
+    let added =
+        CeilingRule { verbs, api_groups, resources, resource_names, non_resource_urls, ..CeilingRule::default() };
+
+    let mut rules = rules();
+    rules.push(added);
+    json!(rules).to_string()
 }
 
 /// Returns the rules of the default Purpose `onboarding`.

@@ -33,7 +33,7 @@ pub fn deny_purposes(
     groups: &[String],
 ) -> Option<String> {
     let referrers = index.access_keys.by_request.get(key)?;
-    let ceilings = ceilings(index, purposes, dedicated, &[]);
+    let ceilings = request_ceilings(index, purposes, dedicated);
     referrers.iter().find_map(|access| {
         let purpose = borrowed_from(&ceilings, &index.access.get(access)?.spec, groups)?;
         Some(format!(
@@ -50,7 +50,7 @@ pub fn has_reserved_rules(
     dedicated: Option<bool>,
     groups: &[String],
 ) -> bool {
-    ceilings(index, purposes, dedicated, &[])
+    request_ceilings(index, purposes, dedicated)
         .iter()
         .flat_map(|ceiling| &ceiling.rules)
         .any(|rule| !is_open_to(rule, groups))
@@ -71,6 +71,13 @@ fn borrowed_from(ceilings: &[ClusterCeiling], spec: &AccessRequestSpec, groups: 
     ceilings.iter().find(|ceiling| ceiling.rules.iter().any(is_borrowed)).map(|ceiling| ceiling.purpose.clone())
 }
 
+/// Returns the ceilings of the Cluster that a ClusterRequest with these fields would get.
+fn request_ceilings(index: &RequestIndex, purposes: &[String], dedicated: Option<bool>) -> Vec<ClusterCeiling> {
+    let is_dedicated = |name: &String| index.purpose(name).is_some_and(|purpose| purpose.dedicated == Some(true));
+    let dedicated = dedicated.unwrap_or_else(|| purposes.iter().any(is_dedicated));
+    ceilings(index, purposes, Some(dedicated), &[])
+}
+
 /// Returns the ceilings of the AccessRequest's target. A target that does not exist yet could get any Purpose.
 fn target_ceilings(index: &RequestIndex, namespace: &str, spec: &AccessRequestSpec) -> Vec<ClusterCeiling> {
     let key = |target: &ObjectRef| ObjectKey::new(target.namespace.as_deref().unwrap_or(namespace), &target.name);
@@ -81,7 +88,7 @@ fn target_ceilings(index: &RequestIndex, namespace: &str, spec: &AccessRequestSp
         return ceilings_of(index, cluster);
     }
     if let Some(request) = request {
-        return ceilings(index, &request.spec.purposes, request.spec.dedicated, &[]);
+        return request_ceilings(index, &request.spec.purposes, request.spec.dedicated);
     }
     let if_shared = |name: &String| ceilings(index, std::slice::from_ref(name), Some(false), &[]);
     index.purposes.keys().flat_map(if_shared).collect()

@@ -63,7 +63,7 @@ pub(crate) fn free_name(
 
 /// Returns the Purposes' permission ceilings. For a deleted Purpose, uses the copy in `stored`.
 ///
-/// `dedicated` is the field of the Cluster or the ClusterRequest.
+/// `dedicated` is the field of the Cluster. A shared one gets the default ceiling if it has no other.
 pub(crate) fn ceilings(
     index: &RequestIndex,
     purposes: &[String],
@@ -79,7 +79,7 @@ pub(crate) fn ceilings(
     };
     let mut ceilings: Vec<ClusterCeiling> = purposes.iter().filter_map(ceiling_of).collect();
     if ceilings.is_empty() && dedicated == Some(false) {
-        ceilings.extend(default_ceiling(index, purposes));
+        ceilings.extend(default_ceiling(purposes));
     }
     ceilings
 }

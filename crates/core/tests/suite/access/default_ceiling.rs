@@ -1,4 +1,4 @@
-//! Tests for Clusters that are shared because their requests override a dedicated Purpose.
+//! Tests for shared Clusters whose Purposes have no ceiling.
 
 use allotment_core::write::ObjectKey;
 use serde_json::{Value, json};
@@ -30,4 +30,23 @@ fn overriding_a_dedicated_purpose_confines_everyone_but_administrators() {
             fixture.expect("team", "a", expect);
         }
     }
+}
+
+#[test]
+fn shared_purpose_gets_the_default_and_its_denial_has_a_ceiling_that_allows_the_access() {
+    let purpose = |spec: Value| json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "Purpose", "metadata": {"name": "open"}, "spec": spec});
+    let mut store = landscape();
+    store.put(purpose(json!({})));
+    store.put(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "team", "labels": {}}}));
+    store.put(request("team", "b", json!({"purposes": ["open"], "prefix": "bbb-"})));
+    let mut fixture = Fixture::new(store);
+    let spec = json!({"requestRef": {"name": "b"}, "permissions": [{"rules": pods(&["get"])}]});
+    fixture.store.put(access("team", "a", spec));
+    fixture.expect("team", "a", ("Denied", "ExceedsCeiling"));
+
+    let status = fixture.status("team", "a");
+    let (_, ceiling) = status["message"].as_str().unwrap().split_once("adds that rule: ").unwrap();
+    fixture.store.put(purpose(json!({"permissionCeiling": serde_json::from_str::<Value>(ceiling).unwrap()})));
+    fixture.converge_requests();
+    fixture.expect("team", "a", ("Granted", "Success"));
 }
