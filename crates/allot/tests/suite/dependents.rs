@@ -217,6 +217,23 @@ async fn control_plane_of_a_host_outlasts_its_lifetime() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[ignore = "needs kube-apiserver"]
+async fn namespace_of_a_team_cannot_be_deleted_while_the_controllers_are_down() {
+    external_only!("embedded mode has no webhooks");
+    kube_apiserver_in_soak!();
+    let env = TestEnv::new();
+    let server = Server::start(&env).await;
+    let admin = User(client(&env.kubeconfig()).await);
+    check(&env, "create team shop", 0, "Created");
+    create_namespace(&admin.0, "unrelated").await;
+    assert!(server.interrupt().await.success());
+
+    let error = admin.send(&Delete, &object("v1", "Namespace", "garden-shop")).await.expect_err("it fails closed");
+    assert!(error.to_string().contains("team-namespaces"), "{error}");
+    admin.send(&Delete, &object("v1", "Namespace", "unrelated")).await.expect("other systems are not blocked");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "needs kube-apiserver"]
 async fn finalizers_hold_the_deletions_that_bypassed_admission() {
     external_only!("embedded mode has no webhooks");
     kube_apiserver_in_soak!();

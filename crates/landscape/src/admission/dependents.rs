@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use allotment_api::names::{FORCE_DELETE, GROUP, PLANES_NAMESPACE, SYSTEM_NAMESPACE};
 use allotment_api::placement::GARDEN_NAMESPACE;
+use allotment_api::tenancy::names::PROJECT_LABEL;
 use allotment_api::{catalog, controlplanes, hosts};
 use allotment_apiserver::auth::UserInfo;
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
@@ -18,6 +19,7 @@ use allotment_machinery::json::Value;
 use allotment_macros::async_impl;
 use k8s_openapi::api::admissionregistration::v1::{MatchCondition, RuleWithOperations, ValidatingWebhook};
 use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
 use kube::api::ObjectMeta;
 use kube::{Api, Client};
 
@@ -120,6 +122,19 @@ impl DependentsAdmission {
             rules: Some(vec![RuleWithOperations { operations, ..write_rule(&[""], &["namespaces", "secrets"]) }]),
             match_conditions: Some(vec![MatchCondition { name: format!("protected.{GROUP}"), expression }]),
             failure_policy: Some("Ignore".to_owned()),
+            ..template.clone()
+        }
+    }
+
+    /// Returns the webhook for the namespaces of teams. It fails closed, because they hold the teams' clusters.
+    pub(crate) fn team_webhook(template: &ValidatingWebhook) -> ValidatingWebhook {
+        let is_of_team =
+            LabelSelectorRequirement { key: PROJECT_LABEL.to_owned(), operator: "Exists".to_owned(), values: None };
+        let operations = Some(vec!["DELETE".to_owned()]);
+        ValidatingWebhook {
+            name: format!("team-namespaces.{GROUP}"),
+            rules: Some(vec![RuleWithOperations { operations, ..write_rule(&[""], &["namespaces"]) }]),
+            object_selector: Some(LabelSelector { match_expressions: Some(vec![is_of_team]), match_labels: None }),
             ..template.clone()
         }
     }

@@ -12,6 +12,7 @@ use super::permissions::{RequiredRule, SERVICES_AND_CONFIG_MAPS};
 use super::rbac::{bind_to_authenticated, cluster_role, policy_rule};
 use super::{Area, Ownership, Roles, catalog};
 use crate::admission::Chain;
+use crate::admission::DependentsAdmission;
 use crate::admission::placement::PlacementAdmission;
 use crate::admission::shoot_certificates::ShootCertificateAdmission;
 use crate::admission::team_creation::TeamCreation;
@@ -74,7 +75,7 @@ pub(crate) const AREA: Area = Area {
         let certificates = Box::new(ShootCertificateAdmission(context.clone()));
         Box::new(Chain::new(vec![tenancy, creation, certificates, Box::new(PlacementAdmission::new(context))]))
     },
-    extra_webhooks: |_| Vec::new(),
+    extra_webhooks: |template| vec![DependentsAdmission::team_webhook(template)],
 };
 
 fn roles() -> Roles {
