@@ -69,6 +69,8 @@ pub const GRANTED_AT: &str = "cluster.openmcp.cloud/granted-at";
 pub const LIVE_IN: &str = "cluster.openmcp.cloud/live-in";
 /// AccessRequest annotation: its holder has been a member of the namespace's Project, so the access ends with that.
 pub const FOR_MEMBER: &str = "cluster.openmcp.cloud/for-member";
+/// AccessRequest annotation: its holder was blocked or has left, so it is never granted again.
+pub const HOLDER_LEFT: &str = "cluster.openmcp.cloud/holder-left";
 /// AccessRequest annotation: the JSON record of the last sign-in of each person who uses it.
 pub const SIGN_INS: &str = "cluster.openmcp.cloud/sign-ins";
 /// AccessRequest annotation: UID of the Secret that a Role lets the requester read.

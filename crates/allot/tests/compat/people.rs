@@ -1,5 +1,6 @@
 //! Checks that a creator and two blocked people have the access that a release gave them, and no more.
 
+use allotment_api::names::HOLDER_LEFT;
 use allotment_testutil::polling::eventually;
 use kube::Client;
 
@@ -33,7 +34,14 @@ pub(crate) async fn blocks_hold_until_they_are_lifted(fixture: Fixture) {
     let error = use_share().expect_err("Gus is blocked in the team");
     assert!(error.contains("blocked"), "{error}");
     assert_eq!(run_as(&fixture, "gus", "get clusters"), Ok(()), "the block has spread to his own team");
+
+    // The upgrade makes the end of the share final, so only a new one works after the block.
+    let list = "get accessrequests -n garden-retail -o json";
+    eventually(async || fixture.output(list).contains(HOLDER_LEFT).then_some(()).ok_or("no mark")).await;
     fixture.assert_runs("unblock invited:travel:gus --team retail");
+    eventually(async || use_share().err().filter(|error| !error.contains("is blocked")).ok_or("the block")).await;
+    eventually(async || run_as(&fixture, "jane", "share cluster mine --user invited:travel:gus -n garden-retail"))
+        .await;
     eventually(async || use_share()).await;
 
     let admin = fixture.client("admin").await;

@@ -125,6 +125,12 @@ impl RoleAccess<'_> {
             if let Some(status) = access.status.as_ref().filter(|status| status.status == Some(Verdict::Denied)) {
                 // The message of this reason names its own fix.
                 let is_not_allowed = status.reason == AccessReason::NotAllowed.as_str();
+                // A refused share must not be granted later, such as when its subject is unblocked.
+                let is_new = previous.as_ref().is_none_or(|previous| previous.uid() != access.uid());
+                if is_not_allowed && is_new && self.subject.is_some() {
+                    scope.delete(&access).await?;
+                }
+
                 let hint = if is_not_allowed {
                     ""
                 } else {
@@ -219,13 +225,15 @@ impl RoleAccess<'_> {
         scope.ensure(&desired).await.map(drop)
     }
 
-    /// Returns whether the access is ending, or belongs to an earlier cluster with this name.
+    /// Returns whether the access is ending, or belongs to an earlier cluster or holder with this name.
     fn is_obsolete(&self, access: &AccessRequest) -> bool {
         let has_owner = access.owner_references().iter().any(|owner| owner.kind == ClusterRequest::kind(&()));
         // A creator's refused request must not pass its role and its limits on to a teammate.
         let is_refused = access.annotations().contains_key(allotment_api::names::OWN_CLUSTERS_ONLY)
             && access.status.as_ref().is_some_and(|it| it.reason == AccessReason::NotAllowed.as_str());
-        is_refused || (has_owner && !is_owned_by(access, self.request)) || access.metadata.deletion_timestamp.is_some()
+        let is_of_earlier_cluster = has_owner && !is_owned_by(access, self.request);
+        let has_holder_left = access.annotations().contains_key(allotment_api::names::HOLDER_LEFT);
+        is_refused || is_of_earlier_cluster || has_holder_left || access.metadata.deletion_timestamp.is_some()
     }
 
     fn custom_permissions_error(&self, scope: &Scope) -> anyhow::Error {
@@ -242,7 +250,9 @@ impl RoleAccess<'_> {
         if self.role.is_some() && !existing.spec.role_refs.is_empty() {
             patch["spec"]["roleRefs"] = json!(null);
         }
-        if let Some(ttl) = self.ttl.filter(|_| desired.ttl.as_deref() != requested_ttl(existing)) {
+        // The same duration renews the access, because it counts from now.
+        let has_or_gets_ttl = desired.ttl.is_some() || existing.spec.ttl.is_some();
+        if let Some(ttl) = self.ttl.filter(|_| has_or_gets_ttl) {
             let (total, requested) = match ttl {
                 Ttl::Never => (None, None),
                 Ttl::After(ttl) => {
@@ -373,6 +383,10 @@ pub fn refers_to(access: &AccessRequest, request: &ClusterRequest) -> bool {
 
 /// Returns whether a Purpose limits permissions. Even a ceiling that allows all resources rarely lists URLs.
 async fn has_ceiling(scope: &Scope, grant: &ClusterRequestGrant) -> bool {
+    // A shared Cluster always has one.
+    if !grant.spec.resolved.dedicated {
+        return true;
+    }
     let api = Api::<Purpose>::all(scope.platform.client.clone());
     let purposes = futures::future::join_all(grant.spec.resolved.purposes.iter().map(|name| api.get(name))).await;
     purposes.iter().flatten().any(|purpose| purpose.spec.permission_ceiling.is_some())

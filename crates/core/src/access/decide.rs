@@ -47,7 +47,7 @@ pub fn decide_access(index: &RequestIndex, observed: &AccessObserved<'_>) -> Acc
     }
     let allowed = match authorize(index, request, observed.now) {
         Ok(allowed) => allowed,
-        Err(refused) => return refuse(index, observed, &refused),
+        Err(refused) => return decide_refusal(index, observed, &refused),
     };
     if let Some(plan) = revoke_if_moved(index, observed, &allowed) {
         return plan;
@@ -77,6 +77,19 @@ pub fn decide_unadmitted_access(index: &RequestIndex, observed: &AccessObserved<
     let message = "the spec was written without the platform's admission webhooks, so spec.requestedBy cannot be \
                    trusted; delete and re-create the AccessRequest";
     refuse(index, observed, &Refused::new(AccessReason::NotAllowed, message))
+}
+
+/// Revokes the access, and makes that final if its holder has left.
+fn decide_refusal(index: &RequestIndex, observed: &AccessObserved<'_>, refused: &Refused) -> AccessPlan {
+    let plan = refuse(index, observed, refused);
+    let Some(final_at) = holders::final_departure_time(index, observed.request) else { return plan };
+    match plan {
+        // A write that fails must not keep the credentials alive, so they end first.
+        AccessPlan::Observe { .. } | AccessPlan::Change { .. } | AccessPlan::DeleteSecret { .. } => plan,
+        _ if final_at <= observed.now => holders::mark_departure(observed.request),
+        AccessPlan::Done { again: None } => AccessPlan::Done { again: Some(final_at) },
+        _ => plan,
+    }
 }
 
 /// Revokes existing access first if the target Cluster or the party that manages the access has changed.

@@ -10,6 +10,7 @@ use allotment_api::reasons::AccessReason;
 use allotment_api::requests::{AccessRequest, AccessSubject, AccessType, SubjectKind};
 use allotment_api::tenancy::names::{CREATOR, team_of_invited};
 use allotment_api::tenancy::{InvitationState, Role};
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 use super::AccessPlan;
 use super::authorize::{Refused, annotation};
@@ -24,6 +25,8 @@ use crate::write::{Kind, ObjectKey};
 pub const OWN_TOKEN_SUFFIX: &str = "-token";
 /// The length of the digest of the user's name in such a name.
 const DIGEST_LENGTH: usize = 8;
+/// The time by which one kind's cache is assumed to lag behind another's at most.
+const MAX_CACHE_LAG: SignedDuration = SignedDuration::from_mins(1);
 
 /// Returns the user or group with whom the access ends.
 pub fn holder_of(request: &AccessRequest) -> Option<AccessSubject> {
@@ -53,7 +56,7 @@ pub(super) fn is_own(request: &AccessRequest, holder: &AccessSubject) -> bool {
     holder.kind == SubjectKind::User && request.spec.requested_by.as_ref().is_some_and(|it| it.username == holder.name)
 }
 
-/// Refuses a holder who is blocked, whose login has ended, or who was a member of the namespace's team and is none now.
+/// Refuses a holder who has left, also if they have returned since.
 pub(super) fn check(index: &RequestIndex, request: &AccessRequest) -> Result<(), Refused> {
     let refuse = |message: String| Err(Refused::new(AccessReason::NotAllowed, message));
     if annotation(request, names::OWN_CLUSTERS_ONLY).is_some() && targets_foreign_cluster(index, request) {
@@ -63,21 +66,92 @@ pub(super) fn check(index: &RequestIndex, request: &AccessRequest) -> Result<(),
         ));
     }
     let Some(holder) = holder_of(request) else { return Ok(()) };
+    if let Some(departure) = find_departure(index, request, &holder)? {
+        return refuse(departure.describe(&holder));
+    }
+    if annotation(request, names::HOLDER_LEFT).is_some() {
+        return refuse(format!(
+            "this access ended when {holder} was blocked or left the team; delete the AccessRequest, and request new \
+             access"
+        ));
+    }
+    Ok(())
+}
+
+/// The reason why a holder may no longer have access.
+enum Departure<'a> {
+    /// A UserBlock in this namespace names them.
+    Blocked(&'a str),
+    /// Their invitation to this team has ended.
+    NoLogin(&'a str),
+    NoRole,
+}
+
+impl Departure<'_> {
+    fn describe(&self, holder: &AccessSubject) -> String {
+        match self {
+            Departure::Blocked(namespace) => describe_block(namespace, &holder.name),
+            Departure::NoLogin(team) => {
+                format!("{holder} has no login or invitation of team {team}; delete the AccessRequest")
+            }
+            Departure::NoRole => {
+                format!("{holder} was removed from the team, or lost the role; delete the AccessRequest")
+            }
+        }
+    }
+}
+
+fn find_departure<'a>(
+    index: &'a RequestIndex,
+    request: &AccessRequest,
+    holder: &'a AccessSubject,
+) -> Result<Option<Departure<'a>>, Refused> {
     if holder.kind == SubjectKind::User
         && let Some(block) = find_block(index, request, &holder.name)
     {
-        return refuse(describe_block(&block.namespace, &holder.name));
+        return Ok(Some(Departure::Blocked(&block.namespace)));
     }
     if let Some(team) = team_of_invited(&holder.name)
         && !has_login(index, request, team, &holder.name)
     {
-        return refuse(format!("{holder} has no login or invitation of team {team}; delete the AccessRequest"));
+        return Ok(Some(Departure::NoLogin(team)));
     }
+
     let sign_ins = SignIns::of(request)?;
-    if annotation(request, names::FOR_MEMBER).is_some() && !is_member(index, request, &holder, &sign_ins) {
-        return refuse(format!("{holder} was removed from the team, or lost the role; delete the AccessRequest"));
+    let was_member = annotation(request, names::FOR_MEMBER).is_some();
+    let has_lost_role = was_member && !is_member(index, request, holder, &sign_ins);
+    Ok(has_lost_role.then_some(Departure::NoRole))
+}
+
+/// Returns the time from which the holder's departure counts as final, unless that is recorded already.
+pub(super) fn final_departure_time(index: &RequestIndex, request: &AccessRequest) -> Option<Timestamp> {
+    if annotation(request, names::HOLDER_LEFT).is_some() {
+        return None;
     }
-    Ok(())
+    let holder = holder_of(request)?;
+
+    // A Project that cannot be decoded is missing from the index, and its repair must bring the access back.
+    let is_certain = match find_departure(index, request, &holder).ok()?? {
+        Departure::Blocked(_) => true,
+        Departure::NoLogin(team) => index.team(team).is_some(),
+        Departure::NoRole => team_of(index, request).is_some(),
+    };
+    if !is_certain {
+        return None;
+    }
+
+    let was_allowed = [names::LIVE_IN, names::FOR_MEMBER].iter().any(|name| annotation(request, name).is_some());
+    if was_allowed {
+        return Some(Timestamp::MIN);
+    }
+    // The index may not yet have the invitation or the unblock that came just before a new request.
+    request.metadata.creation_timestamp.as_ref()?.0.checked_add(MAX_CACHE_LAG).ok()
+}
+
+/// Records that the holder has left, so that an unblock or a new member with their name does not get the access.
+pub(super) fn mark_departure(request: &AccessRequest) -> AccessPlan {
+    let mark = BTreeMap::from([(names::HOLDER_LEFT, Some("true".to_owned()))]);
+    AccessPlan::Record(annotate(Kind::AccessRequest, &request.metadata, &mark))
 }
 
 /// Returns the block of a user in the request's namespace or in that of its target.

@@ -90,7 +90,7 @@ enum Probe {
     Request(Api<ClusterRequest>),
     Read(Client),
     Stream(JoinHandle<()>),
-    /// The webhook cannot be reached, so it fails the operator's writes for as long as it is active.
+    /// The webhook cannot be reached, so the error of the operator's write shows whether it is still called.
     Webhook(Api<ConfigMap>),
 }
 
@@ -265,10 +265,10 @@ impl<'a> Case<'a> {
         person.sees("create cluster again --write-kubeconfig -", "Created").await;
         // What they may have copied stays invalid.
         for (credential, probe) in &self.probes {
-            let returns =
-                matches!(credential, Credential::Login | Credential::Webhook | Credential::SharedWithTheirGroup);
+            let returns = matches!(credential, Credential::Login | Credential::SharedWithTheirGroup);
             assert!(returns || !probe.works().await, "{credential:?} works after the block was lifted");
         }
+        person.cannot(&format!("get kubeconfig other -n {}", self.namespace), "");
     }
 }
 
@@ -284,7 +284,10 @@ impl Probe {
             Probe::Stream(task) => !task.is_finished(),
             Probe::Webhook(api) => {
                 let object = serde_json::from_value(json!({"metadata": {"name": "probe"}})).expect("a ConfigMap");
-                matches!(api.create(&dry_run, &object).await, Err(error) if error.to_string().contains("theirs.example"))
+                match api.create(&dry_run, &object).await {
+                    Ok(_) => false,
+                    Err(error) => error.to_string().contains("failed to call webhook"),
+                }
             }
         }
     }

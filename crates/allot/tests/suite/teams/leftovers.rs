@@ -96,6 +96,8 @@ async fn guest_is_blocked_until_the_team_adds_them_and_only_operators_block_ever
     jane.can("unblock guest --team shop", "Lifted the block of user invited:blog:guest");
     jane.can("team remove shop --user guest", "Removed");
     jane.can("team add shop --user invited:blog:guest --role viewer", "their login belongs to team blog");
+    guest.cannot("get kubeconfig dev -n garden-shop", "");
+    jane.sees("share cluster dev --user invited:blog:guest", "Shared").await;
     guest.sees("get kubeconfig dev -n garden-shop", "--login").await;
     jane.cannot("unblock invited:blog:guest --team shop", "is not blocked in team shop");
     fixture.member("twin", "--team shop");

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use allotment_api::names::FOR_MEMBER;
+use allotment_api::names::{FOR_MEMBER, HOLDER_LEFT};
 use allotment_api::reasons::{AccessReason, Verdict};
 use allotment_api::requests::{AccessRequest, AccessSubject, SubjectKind};
 use allotment_api::tenancy::Project;
@@ -196,8 +196,9 @@ impl Access {
     }
 
     /// Any other request can still be granted, such as after an undelete of its cluster.
-    pub(super) fn has_expired(&self) -> bool {
-        self.request.status.as_ref().is_some_and(|status| status.reason == AccessReason::Expired.as_str())
+    pub(super) fn has_ended_for_good(&self) -> bool {
+        let has_expired = self.request.status.as_ref().is_some_and(|it| it.reason == AccessReason::Expired.as_str());
+        has_expired || self.request.annotations().contains_key(HOLDER_LEFT)
     }
 
     pub(super) fn is_for_member(&self) -> bool {

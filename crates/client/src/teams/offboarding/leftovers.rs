@@ -143,7 +143,10 @@ impl Search<'_> {
         let requester = request.spec.requested_by.clone().unwrap_or_default();
         let is_requesters_own = access.holder.as_ref().is_some_and(|holder| holder.name == requester.username);
         let is_theirs = self.subject.includes(&requester.username, &requester.groups);
-        if access.has_expired() || access.holder.as_ref() == Some(self.subject) || (is_theirs && is_requesters_own) {
+        if access.has_ended_for_good()
+            || access.holder.as_ref() == Some(self.subject)
+            || (is_theirs && is_requesters_own)
+        {
             return None;
         }
         let cluster = access.target();
