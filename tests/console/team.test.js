@@ -291,6 +291,13 @@ test("an owner changes roles, and a member's name stays text", async () => {
   await submit(change);
   assert.match(await closeReport(page, "from admin to viewer"), /These keep working/);
   await see(row(page, "Members", HOSTILE), /^viewer$/);
+  const repeated = await openDialog(page, "Add member");
+  await repeated.getByLabel("Kind").selectOption("Group");
+  await repeated.getByLabel("Name").fill(HOSTILE);
+  await submit(repeated);
+  await see(repeated, "already a member");
+  await page.keyboard.press("Escape");
+  await see(row(page, "Members", HOSTILE), /^viewer$/);
   await inspect(page, "team-owner");
 
   const removal = await openDialog(page, "Remove", row(page, "Members", HOSTILE));

@@ -79,6 +79,7 @@ async fn dispatch(console: &Console, action: &str, form: &Form) -> Result<Reply,
             scope.delete(&form.object::<ClusterSnapshot>(&cx).await?).await?;
             Ok(Reply::message(format!("Deleted snapshot {}.", form.name()?)).open(url(&["snapshots"], &[])))
         }
+        "add-member" => members::add(&cx, form).await,
         "set-role" => members::set_role(&cx, form).await,
         "invite" => members::invite(&cx, form).await,
         "unblock" => members::unblock(&cx, form).await,

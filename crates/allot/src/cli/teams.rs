@@ -125,9 +125,9 @@ pub(crate) enum TeamCommand {
         #[command(flatten)]
         member: MemberArgs,
         /// Role in the team. Owners and `uam` manage members, owners and admins manage all clusters, creators manage
-        /// their own, and viewers read
-        #[arg(long, default_value = "admin", value_parser = ROLES)]
-        role: String,
+        /// their own, and viewers read [default: admin, or the role that the member has]
+        #[arg(long, value_parser = ROLES)]
+        role: Option<String>,
         #[command(flatten)]
         keep: super::freedoms::KeepFlag,
     },
@@ -199,7 +199,7 @@ Examples:
   allot unblock oidc:omar@example.com
   allot unblock oidc:omar@example.com --team shop
 
-The user's groups give them access again. Their own roles do not come back.")]
+The user's groups give them access again. Their own roles, and the access that was shared with them, do not come back.")]
 pub(crate) struct Unblock {
     /// The blocked user
     pub(crate) user: String,

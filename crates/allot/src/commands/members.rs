@@ -61,13 +61,9 @@ pub(super) async fn invite(target: &Target, arguments: Invite) -> Outcome {
     let now = Timestamp::from_second(Timestamp::now().as_second() + 1).context("the clock is wrong")?;
     let expiry = now.checked_add(Duration::from_secs(ttl.as_secs())).context("--ttl is too long")?;
     let opening = Opening::announce(platform, keep.freedoms().as_deref()).await?;
-    let Invited { user, roles, code, warnings } =
-        Team { platform, name: &team }.invite(&user, role.as_deref(), expiry).await?;
+    let Invited { user, roles, code } = Team { platform, name: &team }.invite(&user, role.as_deref(), expiry).await?;
     opening.finish(platform).await;
     note(&format!("Invited {user} as {roles}. Send this command privately. It works once, until {expiry}."));
-    for warning in warnings {
-        note(&format!("warning: {warning}"));
-    }
     warn_of_loopback(&info);
     output::credential(&format!("{} --invitation {}", login_command(&info), *code))
 }
@@ -78,7 +74,7 @@ pub(super) async fn run(target: &Target, command: TeamCommand) -> Outcome {
         TeamCommand::Add { member, role, keep } => {
             let subject = member.subject.subject().context("pass --user or --group")?;
             let opening = Opening::announce(platform, keep.freedoms().as_deref()).await?;
-            add(&Team { platform, name: &member.team }, &subject, &role).await?;
+            add(&Team { platform, name: &member.team }, &subject, role.as_deref()).await?;
             opening.finish(platform).await;
             Ok(())
         }
@@ -105,7 +101,7 @@ pub(super) async fn run(target: &Target, command: TeamCommand) -> Outcome {
     }
 }
 
-async fn add(team: &Team<'_>, subject: &AccessSubject, role: &str) -> Outcome {
+async fn add(team: &Team<'_>, subject: &AccessSubject, role: Option<&str>) -> Outcome {
     let Team { platform, name } = *team;
     let change = team.add(subject, role).await?;
     let subject = &change.subject;
@@ -117,8 +113,10 @@ async fn add(team: &Team<'_>, subject: &AccessSubject, role: &str) -> Outcome {
     let is_new_role = !old.is_empty() && old != new;
     if is_new_role {
         note(&format!("Changed the role of {subject} in team {name} from {old} to {new}."));
-    } else {
+    } else if old.is_empty() {
         note(&format!("Added {subject} to team {name} as {new}."));
+    } else {
+        note(&format!("Team {name} already has {subject} as {new}."));
     }
     for warning in change.warnings() {
         note(&format!("warning: {warning}"));

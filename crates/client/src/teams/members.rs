@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use allotment_api::reasons::{AccessReason, Verdict};
-use allotment_api::requests::{AccessRequest, AccessSubject, SubjectKind};
+use allotment_api::requests::{AccessSubject, SubjectKind};
 use allotment_api::tenancy::names::INVITED_PREFIX;
 use allotment_api::tenancy::{Invitation, Member, Project, ProjectSpec, Role, Subject, TeamQuota};
 use allotment_pki::login::{digest, new_secret};
@@ -18,8 +17,6 @@ use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
 use crate::calls::errors;
-use crate::calls::listing::{ListError, PAGE_SIZE};
-use crate::calls::reader::Reader as _;
 use crate::calls::scope::post_params;
 use crate::calls::wait::{self, WaitStatus};
 use crate::connection::PlatformClient;
@@ -27,6 +24,10 @@ use crate::login::Login;
 use crate::teams::blocks;
 use crate::teams::team_list::namespace_of;
 
+/// The role of a new member, unless the caller names one.
+pub const DEFAULT_ROLE: &str = "admin";
+/// The roles that give access to the team's namespace, from the highest.
+const LEVELS: [&str; 4] = ["owner", "admin", "creator", "viewer"];
 const MAX_ATTEMPTS: usize = 20;
 
 /// One team of a platform.
@@ -43,8 +44,6 @@ pub struct RoleChange {
     pub(crate) after: Project,
     /// Whether the change has lifted the team's block of the user.
     pub was_blocked: bool,
-    /// The warnings about access from an earlier membership.
-    pub(crate) returning_access: Vec<String>,
 }
 
 /// A new invitation.
@@ -53,7 +52,6 @@ pub struct Invited {
     pub user: String,
     pub roles: String,
     pub code: Zeroizing<String>,
-    pub warnings: Vec<String>,
 }
 
 impl Team<'_> {
@@ -99,12 +97,11 @@ impl Team<'_> {
         })
     }
 
-    /// Gives a user or group a role, instead of its earlier ones.
-    pub async fn add(&self, subject: &AccessSubject, role: &str) -> anyhow::Result<RoleChange> {
+    /// Adds a user or group, or changes its role. Without a role, a member keeps theirs.
+    pub async fn add(&self, subject: &AccessSubject, role: Option<&str>) -> anyhow::Result<RoleChange> {
         let before = self.get().await?;
         let subject = resolve_for_grant(&before, subject);
         let change = |spec: &ProjectSpec| self.render_role(spec, &subject, role);
-        let returning_access = self.returning_access(&before, &subject).await?;
         let was_blocked = self.is_blocked(&before, &subject).await;
         let after = if was_blocked {
             // A refused change must leave the block. Admission would warn of a block that is about to be lifted.
@@ -114,32 +111,33 @@ impl Team<'_> {
         } else {
             self.update(change).await?
         };
-        Ok(RoleChange { subject, before, after, was_blocked, returning_access })
+        Ok(RoleChange { subject, before, after, was_blocked })
     }
 
     /// Adds an invited member. Without a role, a member keeps theirs.
     pub async fn invite(&self, name: &str, role: Option<&str>, expiry: Timestamp) -> anyhow::Result<Invited> {
-        let prefix = format!("{INVITED_PREFIX}{}:", self.name);
-        let user = format!("{prefix}{}", name.strip_prefix(&prefix).unwrap_or(name).to_lowercase());
+        let user = self.invited_name(name);
         let code = new_secret(self.name)?;
         let subject = AccessSubject::new(SubjectKind::User, &user);
         let invitation = Invitation::new(user.clone(), digest(&code), Some(Time(expiry)));
         let change = |spec: &ProjectSpec| {
-            let mut patch = match role.or(roles_of(spec, &subject).is_empty().then_some("admin")) {
-                Some(role) => self.render_role(spec, &subject, role)?,
-                None => json!({"members": spec.members}),
-            };
+            let mut patch = self.render_role(spec, &subject, role)?;
             patch["invitations"] = json!([&invitation]);
             Ok(patch)
         };
-        let warnings = self.returning_access(&self.get().await?, &subject).await?;
         let project = self.update(change).await?;
         // A role has no effect while the team blocks its user.
         if self.is_blocked(&project, &subject).await {
             blocks::lift(self.platform, &namespace_of(&project), &user).await?;
         }
         let roles = roles_of(&project.spec, &subject).join(",");
-        Ok(Invited { user, roles, code, warnings })
+        Ok(Invited { user, roles, code })
+    }
+
+    /// Returns the user name that an invitation of `name` gives.
+    pub fn invited_name(&self, name: &str) -> String {
+        let prefix = format!("{INVITED_PREFIX}{}:", self.name);
+        format!("{prefix}{}", name.strip_prefix(&prefix).unwrap_or(name).to_lowercase())
     }
 
     /// Removes the member with exactly this name. [`crate::teams::offboarding`] also ends a person's other access.
@@ -171,28 +169,6 @@ impl Team<'_> {
         );
         let others: Vec<Member> = spec.members.iter().filter(|member| !is(&member.subject, subject)).cloned().collect();
         self.render_members(spec, subject, &others)
-    }
-
-    /// Returns a warning for each access that others gave to a former member, and that would return with them.
-    async fn returning_access(&self, project: &Project, subject: &AccessSubject) -> anyhow::Result<Vec<String>> {
-        if !roles_of(&project.spec, subject).is_empty() {
-            return Ok(Vec::new());
-        }
-        let namespace = namespace_of(project);
-        let all = match self.platform.list::<AccessRequest>(Some(&namespace), PAGE_SIZE).await {
-            Ok(all) => all,
-            // The role `uam` manages members, but reads no access.
-            Err(ListError::Forbidden(_)) => Vec::new(),
-            Err(error) => return Err(error.into()),
-        };
-        let warning = |access: &AccessRequest| {
-            let name = access.name_any();
-            format!(
-                "AccessRequest {name} from an earlier membership can give them access again; to end it, run \
-                 `allot delete access {name} -n {namespace}`"
-            )
-        };
-        Ok(all.iter().filter(|access| is_dormant_gift(access, subject)).map(warning).collect())
     }
 
     async fn is_blocked(&self, project: &Project, subject: &AccessSubject) -> bool {
@@ -233,8 +209,16 @@ impl Team<'_> {
         bail!("team {} keeps changing; retry", self.name)
     }
 
-    /// Returns the patch that leaves a member with exactly one role.
-    fn render_role(&self, spec: &ProjectSpec, subject: &AccessSubject, role: &str) -> anyhow::Result<Value> {
+    /// Returns the patch that gives a member a role.
+    fn render_role(&self, spec: &ProjectSpec, subject: &AccessSubject, role: Option<&str>) -> anyhow::Result<Value> {
+        let role = match role {
+            Some(role) => role,
+            None if roles_of(spec, subject).is_empty() => DEFAULT_ROLE,
+            None => return Ok(json!({"members": spec.members})),
+        };
+        if main_role(&roles_of(spec, subject)) == Some(role) {
+            return Ok(json!({"members": spec.members}));
+        }
         self.render_members(spec, subject, &with_member(spec, subject, role))
     }
 
@@ -315,17 +299,21 @@ pub fn roles_of<'a>(spec: &'a ProjectSpec, subject: &AccessSubject) -> Vec<&'a s
     listed.chain(owner).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-/// Returns whether another user gave the access to the subject, and it is denied but can be granted again.
-fn is_dormant_gift(access: &AccessRequest, subject: &AccessSubject) -> bool {
-    let Some(status) = &access.status else { return false };
-    let is_dormant = status.status == Some(Verdict::Denied) && status.reason != AccessReason::Expired.as_str();
-    let is_own = access.spec.requested_by.as_ref().is_some_and(|requester| requester.username == subject.name);
-    is_dormant && !is_own && access.spec.subject.as_ref() == Some(subject)
+/// Returns the role that a change of a member's role starts from.
+pub fn main_role(roles: &[impl AsRef<str>]) -> Option<&'static str> {
+    let mut candidates = LEVELS.into_iter().chain([Role::UserAccessManager.as_str()]);
+    candidates.find(|candidate| roles.iter().any(|role| role.as_ref() == *candidate))
 }
 
+/// Replaces the subject's main role, and all lower levels so that a demotion is complete. Its other roles stay.
 fn with_member(spec: &ProjectSpec, subject: &AccessSubject, role: &str) -> Vec<Member> {
+    let current = roles_of(spec, subject);
+    let main = main_role(&current);
+    let is_kept = |other: &&str| !LEVELS.contains(other) && Some(*other) != main && *other != role;
+    let roles = current.into_iter().filter(is_kept).map(str::to_owned).collect();
+
     let others = spec.members.iter().filter(|member| !is(&member.subject, subject)).cloned();
-    others.chain([Member { subject: subject_of(subject), role: Some(role.to_owned()), roles: Vec::new() }]).collect()
+    others.chain([Member { subject: subject_of(subject), role: Some(role.to_owned()), roles }]).collect()
 }
 
 fn subject_of(subject: &AccessSubject) -> Subject {
@@ -338,5 +326,26 @@ fn is(member: &Subject, subject: &AccessSubject) -> bool {
     match subject.kind {
         SubjectKind::User => member.includes(&subject.name, &[]),
         _ => member.kind == subject.kind.as_str() && member.name == subject.name,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn change_of_one_role_keeps_the_others() {
+        let jane = AccessSubject::new(SubjectKind::User, "jane");
+        for (before, role, after) in [
+            (vec!["admin", "project-group-assigner"], "viewer", vec!["project-group-assigner", "viewer"]),
+            (vec!["admin", "owner", "uam"], "creator", vec!["creator", "uam"]),
+            (vec!["uam"], "viewer", vec!["viewer"]),
+            (vec!["admin", "uam"], "uam", vec!["uam"]),
+        ] {
+            let spec = json!({"members": [{"kind": "User", "name": "jane", "roles": before}]});
+            let mut spec: ProjectSpec = serde_json::from_value(spec).unwrap();
+            spec.members = with_member(&spec, &jane, role);
+            assert_eq!(roles_of(&spec, &jane), after, "{before:?} to {role}");
+        }
     }
 }

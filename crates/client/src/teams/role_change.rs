@@ -36,7 +36,6 @@ impl RoleChange {
             let team = self.after.name_any();
             warnings.push(format!("they have no login; an administrator can run `allot invite NAME --team {team}`"));
         }
-        warnings.extend(self.returning_access.iter().cloned());
         if let Some(namesake) = find_member(&self.before, &self.subject)
             && namesake != self.subject
         {

@@ -1,10 +1,11 @@
 //! The actions that add, invite and unblock a team's members, and change their roles.
 
+use allotment_api::requests::{AccessSubject, SubjectKind};
 use allotment_client::access::sign_in::login_info;
 use allotment_client::calls::errors;
 use allotment_client::login::login_command;
 use allotment_client::teams::blocks;
-use allotment_client::teams::members::{Invited, Team};
+use allotment_client::teams::members::{Invited, Team, find_grantee, roles_of};
 use allotment_client::teams::team_list::namespace_of;
 use allotment_machinery::printable::sanitize;
 use jiff::{SignedDuration, Timestamp};
@@ -22,12 +23,21 @@ use crate::ui;
 /// The default of `allot invite`.
 const INVITATION_LIFETIME: SignedDuration = SignedDuration::from_hours(72);
 
-/// Adds a member or changes their role, and reports the roles that the stored team gives them.
+/// Adds a member. The form always has a role, which must not replace that of an existing member.
+pub(super) async fn add(cx: &Context, form: &Form) -> Result<Reply, Problem> {
+    let project = form.team(cx).await?;
+    if find_grantee(&project, &form.member()?).is_some() {
+        return Err(invalid("Name", "already a member; select Change role in their row"));
+    }
+    set_role(cx, form).await
+}
+
+/// Sets a member's role, and reports the roles that the stored team gives them.
 pub(super) async fn set_role(cx: &Context, form: &Form) -> Result<Reply, Problem> {
     let project = form.team(cx).await?;
     let name = project.name_any();
     let team = Team { platform: &cx.platform, name: &name };
-    let change = team.add(&form.member()?, role(form)?).await?;
+    let change = team.add(&form.member()?, Some(role(form)?)).await?;
 
     let subject = &change.subject;
     let old = change.old_roles().join(", ");
@@ -68,11 +78,13 @@ pub(super) async fn invite(cx: &Context, form: &Form) -> Result<Reply, Problem> 
     let now = Timestamp::from_second(cx.now.as_second()).unwrap_or(cx.now);
     let expiry = now.saturating_add(INVITATION_LIFETIME).unwrap_or(now);
     let team = Team { platform: &cx.platform, name: &name };
-    let Invited { user, roles, code, warnings } = team.invite(person, Some(role(form)?), expiry).await?;
+    let subject = AccessSubject::new(SubjectKind::User, team.invited_name(person));
+    let is_member = !roles_of(&project.spec, &subject).is_empty();
+    let role = if is_member { None } else { Some(role(form)?) };
+    let Invited { user, roles, code } = team.invite(person, role, expiry).await?;
 
     let body = html! {
         p { "Invited " strong { (user) } " as " (roles) ". Send this command privately, because anyone can use it." }
-        (removal::warnings(&warnings))
         (ui::copyable(format!("{} --invitation {}", login_command(&info), *code)))
         p.small.muted { "It works once, and expires " (ui::time(cx, Some(expiry))) ". You cannot display it again." }
     };

@@ -3,6 +3,7 @@
 use allotment_api::requests::SubjectKind;
 use allotment_api::tenancy::Project;
 use allotment_client::teams::blocks;
+use allotment_client::teams::members::{DEFAULT_ROLE, main_role};
 use allotment_client::teams::team_list::namespace_of;
 use allotment_machinery::printable::{needs_escape, sanitize};
 use allotment_pki::login::digest;
@@ -24,8 +25,6 @@ pub(crate) const ROLES: [(&str, &str); 5] = [
     ("viewer", "viewer: read, except Secrets"),
     ("uam", "uam: manage members"),
 ];
-/// The default of `allot team add` and `allot invite`.
-const DEFAULT_ROLE: &str = "admin";
 
 /// The team on which the dialogs act.
 struct Dialogs<'a> {
@@ -82,7 +81,8 @@ impl Dialogs<'_> {
             (role_field("add-role", DEFAULT_ROLE))
             (ui::command(self.cx, &["allot", "team", "add", &self.team, "--user", "NAME", "--role", "ROLE"]))
         };
-        let button = Button { label: "Add member", action: "set-role", fields: &self.fields(), is_destructive: false };
+        let button =
+            Button { label: "Add member", action: "add-member", fields: &self.fields(), is_destructive: false };
         ui::dialog("add-member", &button, &format!("Add a member to team {}", self.team), body)
     }
 
@@ -90,7 +90,7 @@ impl Dialogs<'_> {
         let body = html! {
             p { "You get a command with which one person signs in. They need no account." }
             (self.opening)
-            (name_field("invite-name", "A name or an email address. Inviting a member again also sets their role."))
+            (name_field("invite-name", "A name or an email address. A member whom you invite again keeps their roles."))
             (role_field("invite-role", DEFAULT_ROLE))
             (ui::command(self.cx, &["allot", "invite", "NAME", "--team", &self.team, "--role", "ROLE"]))
         };
@@ -100,10 +100,10 @@ impl Dialogs<'_> {
 
     fn change_role(&self, member: &MemberSummary) -> Markup {
         let id = element_id("role", &member.kind, &member.name);
-        let current = ROLES.iter().map(|(role, _)| *role).find(|role| member.roles.iter().any(|it| it == role));
+        let current = main_role(&member.roles);
         let body = html! {
             p {
-                "The role replaces the current ones, but a group can still give more. What the member has set up for "
+                "The role replaces the current one. Additional roles stay, and a group can still give more. What the member has set up for "
                 "others keeps working."
             }
             (role_field(&format!("{id}-select"), current.unwrap_or("viewer")))

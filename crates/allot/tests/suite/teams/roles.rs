@@ -39,7 +39,7 @@ async fn block_of_an_only_owner_can_be_repeated() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn namesakes_and_access_from_an_earlier_membership_are_reported() {
+async fn namesake_is_reported_and_inherits_no_share() {
     kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let jane = fixture.member("jane", "--team shop");
@@ -51,12 +51,36 @@ async fn namesakes_and_access_from_an_earlier_membership_are_reported() {
     fixture.operate("block carl --dry-run", "user invited:shop:carl has a similar name, and is not affected");
 
     fixture.operate("team remove shop --user carl", "Removed user invited:shop:carl");
-    fixture.operate("team remove shop --user jane --dry-run", "it is denied now, but can be granted again");
-    for warning in ["they have no login", "from an earlier membership"] {
-        fixture.operate("team add shop --user invited:shop:carl --role viewer", warning);
-        fixture.operate("team remove shop --user carl", "Removed");
-    }
-    fixture.operate("invite carl --team shop --role viewer", "from an earlier membership can give them access again");
+    let plan = fixture.operate("team remove shop --user jane --dry-run", "Nothing has changed");
+    assert!(!plan.contains("can be granted again"), "{plan}");
+    fixture.operate("team add shop --user invited:shop:carl --role viewer", "they have no login");
+    fixture.operate("team remove shop --user carl", "Removed");
+
+    let successor = fixture.member("carl", "--team shop --role viewer");
+    successor.cannot("get kubeconfig dev", "");
+    jane.can("share cluster dev --user carl", "role view");
+    successor.can("get kubeconfig dev", "");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn adding_a_member_again_keeps_their_role() {
+    kube_apiserver_in_soak!();
+    let fixture = Fixture::new().await;
+    fixture.operate("team add shop --user carl --role viewer", "Added user carl to team shop as viewer");
+    fixture.operate("team add shop --user carl", "already has user carl as viewer");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn share_with_a_blocked_user_stores_nothing() {
+    kube_apiserver_in_soak!();
+    let fixture = Fixture::new().await;
+    let jane = fixture.member("jane", "--team shop");
+    jane.can("create cluster dev", "Created");
+    jane.can("share cluster dev --user guest", "Shared");
+    fixture.operate("block guest", "Blocked");
+
+    jane.cannot("share cluster dev --user guest", "is blocked on this platform");
+    jane.cannot("share cluster dev --user guest --revoke", "is not shared with");
 }
 
 #[tokio::test(flavor = "multi_thread")]
