@@ -168,12 +168,19 @@ async fn webhook_rules_cover_only_allotment_groups() {
         assert_eq!(label.map(String::as_str), Some("true"), "AKS would add its own selectors");
     }
     let mutating = mutating.into_iter().flat_map(|found| found.webhooks);
-    let validating = validating.into_iter().flat_map(|found| found.webhooks);
+    let mut validating: Vec<_> = validating.into_iter().flat_map(|found| found.webhooks).flatten().collect();
+
+    // This webhook fails closed for a built-in kind, so it must select only the namespaces of teams.
+    let of_teams = validating.extract_if(.., |hook| hook.name.starts_with("team-namespaces.")).next();
+    let selector = serde_json::json!(of_teams.expect("a webhook").object_selector);
+    let has_label = serde_json::json!({"key": "project.gardener.cloud/name", "operator": "Exists"});
+    assert_eq!(selector, serde_json::json!({"matchExpressions": [has_label]}));
+
     let mutating = mutating
         .flatten()
         .map(|hook| (hook.rules, hook.failure_policy, hook.client_config.ca_bundle, hook.match_conditions));
     let validating = validating
-        .flatten()
+        .into_iter()
         .filter(|hook| !["roles.", "dependents.", "announce."].iter().any(|prefix| hook.name.starts_with(prefix)))
         .map(|hook| (hook.rules, hook.failure_policy, hook.client_config.ca_bundle, hook.match_conditions));
     let all: Vec<_> = mutating.chain(validating).collect();
