@@ -79,7 +79,7 @@ async fn share_with_a_blocked_user_stores_nothing() {
     jane.can("share cluster dev --user guest", "Shared");
     fixture.operate("block guest", "Blocked");
 
-    jane.cannot("share cluster dev --user guest", "is blocked on this platform");
+    jane.is_denied("share cluster dev --user guest", "is blocked on this platform");
     jane.cannot("share cluster dev --user guest --revoke", "is not shared with");
 }
 
