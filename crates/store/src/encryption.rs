@@ -108,6 +108,11 @@ impl Keyring {
         self.keys[0].id
     }
 
+    /// Returns the IDs of all keys, as messages show them.
+    pub fn ids(&self) -> Vec<String> {
+        self.keys.iter().map(|key| key.id.to_string()).collect()
+    }
+
     /// Encrypts `plaintext` with the current key. `context` says where the value belongs, such as the object's key. It
     /// is not stored, and [`Keyring::open`] fails with any other context.
     ///
@@ -194,7 +199,7 @@ impl fmt::Display for KeyId {
 impl fmt::Debug for Keyring {
     /// Shows only the key IDs.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.keys.iter().map(|key| key.id.to_string())).finish()
+        f.debug_list().entries(self.ids()).finish()
     }
 }
 

@@ -42,7 +42,7 @@ pub use embedded::{read_directory, write_directory};
 pub use encryption::{DecryptError, KeyFileError, KeyId, Keyring};
 pub use etcd::{Etcd, EtcdError, EtcdOptions, with_one_read_barrier};
 pub use export::{ArchiveError, Export, verify_archive};
-pub use export::{Records, Summary, TransferError, chunks};
+pub use export::{Records, Summary, TransferError, chunks, encrypted_file};
 pub use footprint::Part;
 pub(crate) use history::EVENT_COST;
 pub use history::HistoryLimits;

@@ -29,6 +29,9 @@ pub struct LoginInfo {
     pub issuer: Option<LoginIssuer>,
     /// The platform's release. Release 0.5 and earlier did not publish it.
     pub version: Option<String>,
+    /// The IDs of the keys that encrypt the platform's data. An ID reveals nothing about its key.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub encryption_keys: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

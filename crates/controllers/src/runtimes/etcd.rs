@@ -1,7 +1,7 @@
 //! Administers an etcd member: membership, status, alarms and snapshots.
 
 use std::fs::File;
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -136,7 +136,7 @@ pub struct Snapshot {
 
 impl Snapshot {
     /// Streams a file that [`Self::save`] wrote.
-    pub fn from_file(file: File, revision: u64) -> Self {
+    pub fn from_file(file: impl Read + Send + 'static, revision: u64) -> Self {
         let chunks = try_unfold(file, |mut file| async move {
             let mut chunk = vec![0; FILE_CHUNK_BYTES];
             let count = file.read(&mut chunk).map_err(EtcdError::File)?;
@@ -147,11 +147,17 @@ impl Snapshot {
     }
 
     /// Writes the snapshot to a file.
-    pub async fn save(mut self, file: &mut File) -> Result<(), EtcdError> {
-        while let Some(chunk) = self.chunks.try_next().await? {
-            file.write_all(&chunk)?;
-        }
+    pub async fn save(self, file: &mut File) -> Result<(), EtcdError> {
+        self.write_to(file).await?;
         Ok(file.sync_all()?)
+    }
+
+    /// Writes the snapshot, without making it durable.
+    pub async fn write_to(mut self, out: &mut impl Write) -> Result<(), EtcdError> {
+        while let Some(chunk) = self.chunks.try_next().await? {
+            out.write_all(&chunk)?;
+        }
+        Ok(())
     }
 
     /// Returns how far a restore must advance the revision.

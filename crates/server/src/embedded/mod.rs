@@ -252,6 +252,7 @@ impl PlatformServer {
             platform: None,
             issuer: people,
             version: Some(env!("CARGO_PKG_VERSION").to_owned()),
+            encryption_keys: options.keyring.as_ref().map(Keyring::ids).unwrap_or_default(),
         };
         landscape.clusters().serve_logins(info, options.access_token_lifetime);
         server.set_audit_log(options.audit_log.clone());

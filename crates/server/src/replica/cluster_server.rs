@@ -11,6 +11,7 @@ use allotment_framework::{LogThrottle, Tasks, error_chain};
 use allotment_landscape::{LEASE, LogicalClusters, LogicalClustersConfig};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_pki::RandomKeys;
+use allotment_store::Keyring;
 use allotment_system::data_dir::DataDir;
 use allotment_system::exit::{Code, Failure};
 use allotment_system::net::Listener;
@@ -64,8 +65,12 @@ impl Replica {
         let issuer = Issuer::new(&identity.authority, &names, self.leaf_lifetime);
         let certificates = issuer.serving_certificates(env.clone(), since)?;
         let own = Endpoint { url: url.clone(), ca: Some(identity.authority.certificate().to_pem()) };
-        let login =
-            LoginInfo { server: own, version: Some(env!("CARGO_PKG_VERSION").to_owned()), ..self.login.clone() };
+        let login = LoginInfo {
+            server: own,
+            version: Some(env!("CARGO_PKG_VERSION").to_owned()),
+            encryption_keys: self.keyring.as_ref().map(Keyring::ids).unwrap_or_default(),
+            ..self.login.clone()
+        };
         let config = LogicalClustersConfig {
             store: store.store(),
             seams: env,

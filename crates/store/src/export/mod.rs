@@ -3,6 +3,7 @@
 
 mod archive;
 pub mod chunks;
+pub mod encrypted_file;
 mod import;
 mod records;
 
