@@ -1,8 +1,10 @@
 //! The state of ClusterSnapshots, and what users must know about their copies.
 
+use allotment_api::names::CREATED_BY;
 use allotment_api::reasons::ConditionType;
 use allotment_api::requests::{ClusterSnapshot, SnapshotContent, SnapshotVolumes};
 use allotment_core::conditions;
+use allotment_core::metadata::annotation;
 use allotment_core::snapshots::volume_progress;
 use allotment_core::snapshots::volumes::{DataIndex, pending_id};
 use k8s_openapi::jiff::Timestamp;
@@ -12,6 +14,9 @@ use crate::format;
 
 /// The headings of [`SnapshotSummary::cells`].
 pub(crate) const COLUMNS: [&str; 8] = ["NAME", "STATUS", "SOURCE", "TYPE", "VERSION", "OBJECTS", "SIZE", "AGE"];
+
+/// The consequence of [`ClusterSnapshot::FOR_CREATORS`].
+pub const FOR_CREATORS_NOTE: &str = "The team's members with the role creator can copy the snapshot.";
 
 #[derive(Debug, Serialize)]
 pub struct SnapshotSummary {
@@ -25,6 +30,11 @@ pub struct SnapshotSummary {
     /// Set while the snapshot is ready.
     pub content: Option<SnapshotContent>,
     pub created: Option<Timestamp>,
+    /// The user who has taken the snapshot, or last replaced it.
+    #[serde(rename = "createdBy", skip_serializing_if = "Option::is_none")]
+    pub created_by: Option<String>,
+    #[serde(rename = "forCreators", skip_serializing_if = "std::ops::Not::not")]
+    pub is_for_creators: bool,
     /// Set while the volumes are being copied, for the first version or for a replacement.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub progress: Option<String>,
@@ -49,6 +59,8 @@ impl SnapshotSummary {
             source: snapshot.spec.cluster_request_ref.name.clone(),
             content: content.cloned(),
             created: snapshot.metadata.creation_timestamp.as_ref().map(|time| time.0),
+            created_by: annotation(&snapshot.metadata, CREATED_BY).map(str::to_owned),
+            is_for_creators: snapshot.is_for_creators(),
             progress: volume_progress(snapshot).map(str::to_owned),
             out_of_policy: conditions::find(reported, ConditionType::OutOfPolicy).map(|it| it.message.clone()),
         }
@@ -78,6 +90,7 @@ impl SnapshotSummary {
         let SnapshotSummary { name, namespace, status, message, source, .. } = self;
         let mut lines =
             vec![format!("ClusterSnapshot {namespace}/{name}: {status}: {message}"), format!("Source:   {source}")];
+        lines.extend(self.created_by.as_ref().map(|creator| format!("Creator:  {creator}")));
         if let Some(content) = &self.content {
             lines.push(format!("Content:  {}", describe(content)));
             lines.extend(
@@ -87,6 +100,7 @@ impl SnapshotSummary {
             lines.extend(self.progress.as_ref().map(|progress| format!("Replacement: {progress}")));
             lines.extend(notes(content));
         }
+        lines.extend(self.is_for_creators.then(|| FOR_CREATORS_NOTE.to_owned()));
         lines.extend(self.out_of_policy.as_ref().map(|message| format!("warning: OutOfPolicy: {message}")));
         format::lines(&lines)
     }

@@ -146,6 +146,16 @@ impl ClusterSnapshot {
     pub const COPY_OF: &str = "allotment.dev/copy-of";
     /// Annotation that the platform adds to [`Self::COPY_OF`]: the snapshot's UID.
     pub const COPY_OF_UID: &str = "allotment.dev/copy-of-uid";
+    /// Annotation of a snapshot: if it is `true`, the team's members with the role `creator` can copy the snapshot.
+    pub const FOR_CREATORS: &str = "allotment.dev/for-creators";
+    /// Annotation that admission sets on a ClusterRequest that can copy only a snapshot with [`Self::FOR_CREATORS`].
+    pub const COPIES_AS_CREATOR: &str = "allotment.dev/copies-as-creator";
+
+    /// Returns whether the team's members with the role `creator` can copy the snapshot.
+    pub fn is_for_creators(&self) -> bool {
+        let value = self.metadata.annotations.as_ref().and_then(|all| all.get(Self::FOR_CREATORS));
+        value.is_some_and(|value| value == "true")
+    }
 
     /// Returns a new snapshot of the cluster of a ClusterRequest.
     pub fn of_request(name: &str, request: &str) -> Self {

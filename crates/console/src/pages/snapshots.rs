@@ -1,8 +1,11 @@
 //! The ClusterSnapshots, as `allot get snapshots` describes them.
 
+use allotment_api::names::CREATED_BY;
 use allotment_api::requests::ClusterSnapshot;
 use allotment_core::write::ObjectKey;
-use allotment_views::snapshots::{SnapshotSummary, deletion_warning, describe, describe_volumes, notes};
+use allotment_views::snapshots::{
+    FOR_CREATORS_NOTE, SnapshotSummary, deletion_warning, describe, describe_volumes, notes,
+};
 use kube::ResourceExt as _;
 use maud::{Markup, html};
 
@@ -48,8 +51,10 @@ pub(crate) async fn show(cx: &Context, namespace: &str, name: &str) -> View {
         ("Content", lists::optional(summary.content.as_ref().map(|content| ui::sentence(&describe(content))))),
         ("Volumes", lists::optional(volumes.map(|volumes| ui::text(&describe_volumes(volumes))))),
         ("Created", ui::time(cx, summary.created)),
+        ("Created by", lists::optional(summary.created_by.as_ref())),
     ];
-    let notes = summary.content.as_ref().map(notes).unwrap_or_default();
+    let mut notes = summary.content.as_ref().map(notes).unwrap_or_default();
+    notes.extend(summary.is_for_creators.then(|| FOR_CREATORS_NOTE.to_owned()));
     let body = html! {
         @if let Some(progress) = &summary.progress {
             (ui::notice(Tone::Info, "The source's Pods stop until its volumes are copied", ui::sentence(progress)))
@@ -74,6 +79,10 @@ fn actions(cx: &Context, snapshot: &ClusterSnapshot, may_request: bool) -> Marku
     let fields = access::identify(&key, &uid);
     let button = Button { label: "Delete snapshot", action: "delete-snapshot", fields: &fields, is_destructive: true };
     let body = html! {
+        @if let Some(creator) = snapshot.annotations().get(CREATED_BY).filter(|creator| !cx.is_user(creator)) {
+            @let warning = html! { p { "It was created by " strong { (creator) } ", who may still need it." } };
+            (ui::notice(Tone::Warning, "This is a teammate's snapshot", warning))
+        }
         @if let Some(warning) = deletion_warning(snapshot) { p { (warning) } }
         p { "Its copies are not affected. You cannot undo this." }
         (ui::command(cx, &["allot", "delete", "snapshot", &key.name, "-n", &key.namespace]))

@@ -27,6 +27,7 @@ use super::versions::Version;
 use crate::conditions;
 use crate::loaded_images::{LOADED_IMAGES, LoadedImages};
 use crate::metadata::annotation;
+use crate::snapshots::describe_creator_denial;
 use crate::snapshots::signatures::{SigningKey, copy_message, offer_message, signature_of, use_message};
 use crate::snapshots::volumes::{DataIndex, warn_of_empty_claims};
 use crate::write::ObjectKey;
@@ -140,7 +141,23 @@ impl RequestIndex {
                            and re-create the request";
             return Err(Refusal::plain(RequestReason::SnapshotNotAllowed, message.to_owned()));
         }
+        if let Some(key) = &own {
+            self.check_copy_as_creator(request, key)?;
+        }
         self.copy_source(own, &request.spec.purposes)
+    }
+
+    /// Repeats admission's check, because a teammate's snapshot can take the name while a creator's request waits.
+    fn check_copy_as_creator(&self, request: &ClusterRequest, key: &ObjectKey) -> Result<(), Refusal> {
+        if annotation(&request.metadata, ClusterSnapshot::COPIES_AS_CREATOR).is_none() {
+            return Ok(());
+        }
+        match self.copies.snapshots.get(key) {
+            Some(snapshot) if !snapshot.is_for_creators() => {
+                Err(Refusal::plain(RequestReason::SnapshotNotAllowed, describe_creator_denial(key)))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Returns the warning for a request that would get a copy with empty claims from one of its Purposes.

@@ -217,6 +217,17 @@ pub fn check_source<'a>(
     }
 }
 
+/// Says why a member with the role `creator` cannot copy a snapshot, and who can change that.
+pub fn describe_creator_denial(snapshot: &ObjectKey) -> String {
+    let ObjectKey { namespace, name } = snapshot;
+    format!(
+        "the role creator can copy only the snapshots that were taken with --for-creators, and ClusterSnapshot \
+         {snapshot} is not one; check the name, or ask an admin of the team to run `kubectl annotate clustersnapshot \
+         {name} -n {namespace} --overwrite {}=true`",
+        ClusterSnapshot::FOR_CREATORS
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,5 +1,5 @@
-//! The admission plugin that records who creates a ClusterRequest or an AccessPolicy, and gives a request without
-//! Purposes the default of its team.
+//! The admission plugin that records who creates a ClusterRequest, a ClusterSnapshot or an AccessPolicy, and gives a
+//! request without Purposes the default of its team.
 
 use std::sync::Arc;
 
@@ -20,6 +20,7 @@ use super::team_requests::is_move;
 use crate::blocks::PROJECTS;
 
 const CLUSTER_REQUESTS: &str = "clusterrequests";
+const SNAPSHOTS: &str = "clustersnapshots";
 
 #[derive(Debug)]
 pub(crate) struct RequestDefaults(pub(crate) Arc<Context>);
@@ -27,7 +28,10 @@ pub(crate) struct RequestDefaults(pub(crate) Arc<Context>);
 #[async_impl]
 impl InProcessAdmission for RequestDefaults {
     fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
-        matches!((group, resource), (GROUP, CLUSTER_REQUESTS | "accesspolicies") | (catalog::GROUP, PROJECTS))
+        matches!(
+            (group, resource),
+            (GROUP, CLUSTER_REQUESTS | SNAPSHOTS | "accesspolicies") | (catalog::GROUP, PROJECTS)
+        )
     }
 
     async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
@@ -36,6 +40,8 @@ impl InProcessAdmission for RequestDefaults {
         }
         let creator = match request.operation {
             AdmissionOperation::Create => self.former_creator(request).or_else(|| Some(request.user.name.clone())),
+            // The next replacement destroys this user's content, so a CI job needs no confirmation for its own.
+            _ if replaces_snapshot(request) => Some(request.user.name.clone()),
             _ => annotation(request.old, CREATED_BY).map(str::to_owned),
         };
         set_annotation(request.object, CREATED_BY, creator);
@@ -75,4 +81,8 @@ impl RequestDefaults {
         let stored = request.old.at(&["spec", "purposes"]).cloned();
         Some(stored.unwrap_or_else(|| Value::Array(vec![default.into()])))
     }
+}
+
+fn replaces_snapshot(request: &AdmissionRequest<'_>) -> bool {
+    request.resource == SNAPSHOTS && request.object.int("spec.serial") > request.old.int("spec.serial")
 }

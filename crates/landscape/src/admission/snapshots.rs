@@ -11,14 +11,15 @@ use allotment_admission::snapshots::{SnapshotUse, check_copy, protected_annotati
 use allotment_api::hosts;
 use allotment_api::names::GROUP;
 use allotment_api::requests::{Cluster, ClusterRequestGrant, ClusterSnapshot, Purpose};
+use allotment_api::tenancy::names::MANAGE_OWN;
 use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_core::loaded_images::{LOADED_IMAGES, LoadedImages};
 use allotment_core::metadata::has_finalizer;
 use allotment_core::requests::{FILLING, Filling, Object, RequestIndex};
-use allotment_core::snapshots::check_source;
 use allotment_core::snapshots::signatures::{copy_message, offer_message, take_message, use_message};
 use allotment_core::snapshots::volumes::{DATA_INDEX, warn_of_empty_claims};
+use allotment_core::snapshots::{check_source, describe_creator_denial};
 use allotment_core::write::ObjectKey;
 use allotment_fields::Fields as _;
 use allotment_machinery::text::join_truncated;
@@ -30,9 +31,10 @@ use serde::de::DeserializeOwned;
 use super::context::{Context, caller, denial_error};
 use super::local_nodes::{annotation, set_annotation};
 use super::lookup::{LookupError, Permission, failed, is_allowed, with_timeout};
-use super::request_limits::writes_object;
+use super::request_limits::{name_of, writes_object};
 
 const SNAPSHOTS: &str = "clustersnapshots";
+const REQUESTS: &str = "clusterrequests";
 const MAX_NAMED_CLAIMS: usize = 10;
 
 /// Checks the writes that take or use a snapshot, and records the UID of the object that it has checked.
@@ -57,10 +59,19 @@ struct Approval {
     filling: Option<Filling>,
 }
 
+/// The reason why a user may name a snapshot in a ClusterRequest.
+#[derive(Clone, Copy, PartialEq)]
+enum Right {
+    /// The user has the verb `use`.
+    Use,
+    /// The user has the role `creator`, and the snapshot is for creators.
+    Creator,
+}
+
 #[async_impl]
 impl InProcessAdmission for SnapshotAdmission {
     fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
-        group == GROUP && [SNAPSHOTS, "clusterrequests", "clusters", "purposes"].contains(&resource)
+        group == GROUP && [SNAPSHOTS, REQUESTS, "clusters", "purposes"].contains(&resource)
     }
 
     async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
@@ -75,6 +86,15 @@ impl InProcessAdmission for SnapshotAdmission {
         }
         if request.resource == SNAPSHOTS && request.object.get("spec") != request.old.get("spec") {
             set_annotation(request.object, ClusterSnapshot::REPLACEMENT_FAILURE, None);
+        }
+        if changes_source(request) {
+            set_annotation(request.object, ClusterSnapshot::FOR_CREATORS, None);
+        }
+        // The validation reports a denial, after the errors in the request's other fields.
+        if request.resource == REQUESTS
+            && let Ok(Approval { mark: Some((key, value)), .. }) = self.approve(request).await
+        {
+            set_annotation(request.object, key, Some(value));
         }
         if matches!(request.resource, SNAPSHOTS | "clusters") {
             let Approval { mark, images, filling, .. } = self.approve(request).await?;
@@ -93,6 +113,8 @@ impl InProcessAdmission for SnapshotAdmission {
 
     async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
         let Approval { mark, message, warning, .. } = self.approve(request).await?;
+        self.check_opening(request).await?;
+
         let signature = annotation(request.object, ClusterSnapshot::SIGNATURE).unwrap_or_default();
         if mark.is_some_and(|(key, value)| annotation(request.object, key) != Some(value.as_str()))
             || message.zip(self.0.key.get()).is_some_and(|(message, key)| !key.mac.verify(&message, signature))
@@ -138,13 +160,18 @@ impl SnapshotAdmission {
         }
         let invalid = |error| denial_error(Denial::Invalid(vec![error]), request);
         match snapshot_use(request.kind, request.namespace, request.object, request.old).map_err(invalid)? {
-            None => Ok(Approval::default()),
+            None => Ok(Approval { mark: creator_mark(request, Right::Use), ..Approval::default() }),
             Some(SnapshotUse::Take(source)) => self.approve_source(request, &source).await,
             Some(SnapshotUse::Request(key)) => {
-                self.require_use(request, "spec.snapshotRef", &key).await?;
+                let mark = creator_mark(request, self.require_right_to_copy(request, &key).await?);
                 let snapshot = self.read_snapshot(&key).await?;
                 let warning = snapshot.and_then(|snapshot| warn_of_empty_claims(&key, snapshot.usable_content()?));
-                Ok(Approval { message: Some(use_message(request.namespace, &key)), warning, ..Approval::default() })
+                Ok(Approval {
+                    mark,
+                    message: Some(use_message(request.namespace, &key)),
+                    warning,
+                    ..Approval::default()
+                })
             }
             Some(SnapshotUse::Purpose(key)) => {
                 self.require_use(request, "spec.snapshotRef", &key).await?;
@@ -236,18 +263,46 @@ impl SnapshotAdmission {
         Err(denial_error(Denial::Forbidden(message), request))
     }
 
-    async fn require_use(&self, request: &AdmissionRequest<'_>, field: &str, key: &ObjectKey) -> Result<(), ApiError> {
-        let verb = ClusterSnapshot::USE_VERB;
-        let ObjectKey { namespace, name } = key;
-        if self.has_permission(request, Permission { verb, group: GROUP, resource: SNAPSHOTS, namespace, name }).await?
-        {
+    /// Checks that a user who opens a snapshot to creators could copy it too.
+    async fn check_opening(&self, request: &AdmissionRequest<'_>) -> Result<(), ApiError> {
+        let key = ClusterSnapshot::FOR_CREATORS;
+        let value = annotation(request.object, key);
+        let is_opened = value.is_some() && value != annotation(request.old, key);
+        if request.resource != SNAPSHOTS || !is_opened || !self.applies_to(request) {
             return Ok(());
         }
-        let message = format!(
-            "{field}: copying ClusterSnapshot {key} needs the verb {verb} on it; check the name, or ask an administrator \
-             of namespace {namespace:?} for a RoleBinding to the ClusterRole allotment:snapshots-use"
-        );
+
+        let snapshot = ObjectKey::new(request.namespace, name_of(request.object));
+        self.require_use(request, &format!("metadata.annotations[{key}]"), &snapshot).await
+    }
+
+    async fn require_right_to_copy(&self, request: &AdmissionRequest<'_>, key: &ObjectKey) -> Result<Right, ApiError> {
+        if self.may_use(request, key).await? {
+            return Ok(Right::Use);
+        }
+
+        let namespace = request.namespace;
+        let manage_own = Permission { verb: MANAGE_OWN, group: GROUP, resource: REQUESTS, namespace, name: "" };
+        let is_creator = key.namespace == namespace && self.has_permission(request, manage_own).await?;
+        if !is_creator {
+            return Err(deny_use(request, "spec.snapshotRef", key));
+        }
+
+        if self.read_snapshot(key).await?.is_some_and(|snapshot| snapshot.is_for_creators()) {
+            return Ok(Right::Creator);
+        }
+        let message = format!("spec.snapshotRef: {}", describe_creator_denial(key));
         Err(denial_error(Denial::Forbidden(message), request))
+    }
+
+    async fn require_use(&self, request: &AdmissionRequest<'_>, field: &str, key: &ObjectKey) -> Result<(), ApiError> {
+        if self.may_use(request, key).await? { Ok(()) } else { Err(deny_use(request, field, key)) }
+    }
+
+    async fn may_use(&self, request: &AdmissionRequest<'_>, key: &ObjectKey) -> Result<bool, LookupError> {
+        let verb = ClusterSnapshot::USE_VERB;
+        let ObjectKey { namespace, name } = key;
+        self.has_permission(request, Permission { verb, group: GROUP, resource: SNAPSHOTS, namespace, name }).await
     }
 
     async fn has_permission(
@@ -266,6 +321,29 @@ impl SnapshotAdmission {
     fn client(&self) -> Result<&Client, LookupError> {
         self.0.client().ok_or(LookupError::NoClient)
     }
+}
+
+fn deny_use(request: &AdmissionRequest<'_>, field: &str, key: &ObjectKey) -> ApiError {
+    let message = format!(
+        "{field}: copying ClusterSnapshot {key} needs the verb {} on it; check the name, or ask an administrator of \
+         namespace {:?} for a RoleBinding to the ClusterRole allotment:snapshots-use",
+        ClusterSnapshot::USE_VERB,
+        key.namespace
+    );
+    denial_error(Denial::Forbidden(message), request)
+}
+
+/// Returns the mark with which the scheduler confines a creator's request. No write removes it.
+fn creator_mark(request: &AdmissionRequest<'_>, right: Right) -> Option<(&'static str, String)> {
+    let key = ClusterSnapshot::COPIES_AS_CREATOR;
+    let was_marked = request.resource == REQUESTS && annotation(request.old, key).is_some();
+    (was_marked || right == Right::Creator).then(|| (key, "true".to_owned()))
+}
+
+/// Returns whether a snapshot gets the Secrets of another cluster, which nobody has opened to creators.
+fn changes_source(request: &AdmissionRequest<'_>) -> bool {
+    let source = "spec.clusterRequestRef.name";
+    request.resource == SNAPSHOTS && !request.old.is_null() && request.object.text(source) != request.old.text(source)
 }
 
 /// Reads the objects that [`check_source`] needs. A standby's cache could still lack a new cluster.
