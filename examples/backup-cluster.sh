@@ -2,7 +2,10 @@
 # Writes a virtual cluster and the data of its volumes to a new file in DIR, and keeps the newest KEEP files.
 # The Pods that mount a claim stop while the snapshot is taken, but not during the export.
 #
-# Usage: backup-cluster.sh NAMESPACE CLUSTER DIR [KEEP]
+# Usage: KEY_FILE=FILE backup-cluster.sh NAMESPACE CLUSTER DIR [KEEP]
+#
+# KEY_FILE encrypts the files, and only a platform without encryption lets you omit it. Create it with
+# `allot store new-key FILE`. Keep it outside DIR, and keep a copy off this machine, because a restore needs it.
 set -eu
 
 namespace=$1
@@ -15,9 +18,17 @@ if ! [ "$keep" -ge 1 ]; then
   exit 64
 fi
 
+export_snapshot() {
+  file=$dir/${namespace}_${cluster}_$(date -u +%Y%m%dT%H%M%SZ).snapshot
+  allot export snapshot "$snapshot" -n "$namespace" "$file" ${KEY_FILE:+--encryption-key-file "$KEY_FILE"} "$@"
+}
+
+# A missing key or directory must end the script before any Pod stops.
+export_snapshot --dry-run
+
 # --replace takes over the snapshot of a run that has failed.
 allot create snapshot "$snapshot" -n "$namespace" --cluster "$cluster" --with-volumes --replace --timeout 6h
-allot export snapshot "$snapshot" -n "$namespace" "$dir/${namespace}_${cluster}_$(date -u +%Y%m%dT%H%M%SZ).snapshot"
+export_snapshot
 # The snapshot's data counts against the team's storage quota.
 allot delete snapshot "$snapshot" -n "$namespace"
 

@@ -84,7 +84,7 @@ pub(crate) use controller_manager::ControllerManager;
 pub(crate) use controlplane_flags::ControlPlaneFlags;
 pub(crate) use controlplanes::{Certs, CpCommand, CpKubeconfig, ExplainNcp, Rotation};
 pub(crate) use discovery::{ExplainPurpose, GetPurposes, GetTeams};
-pub(crate) use encryption::{EncryptionFlags, read_key_file};
+pub(crate) use encryption::{EncryptionFlags, ExportKeyFlags, ImportKeyFlag, read_key_file};
 pub(crate) use envtest::{Apiserver, Envtest};
 pub(crate) use etcd::EtcdFlags;
 pub(crate) use hosts::{Host, HostAdd, HostCordon, HostDrain, HostList, HostName, HostRemove, TrafficFlags};

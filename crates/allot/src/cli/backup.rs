@@ -6,11 +6,15 @@ use std::time::Duration;
 use allotment_system::duration;
 use clap::Args;
 
+use super::{ExportKeyFlags, ImportKeyFlag};
+
 /// `allot controlplane backup`
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  allot controlplane backup demo ./before-upgrade -n team-a")]
+  allot controlplane backup demo ./before-upgrade -n team-a
+
+On an encrypted platform, pass --encryption-key-file or --unencrypted.")]
 pub(crate) struct CpBackup {
     /// Name of the NestedControlPlane, or of a cluster that has one
     #[arg(value_parser = super::object_name)]
@@ -23,6 +27,8 @@ pub(crate) struct CpBackup {
     /// URL of an etcd member [default: its Pods, or the addresses in the NestedEtcd's status]
     #[arg(long, value_name = "URL")]
     pub(crate) etcd_endpoint: Option<String>,
+    #[command(flatten)]
+    pub(crate) key: ExportKeyFlags,
 }
 
 /// `allot controlplane restore`
@@ -33,6 +39,8 @@ Examples:
 pub(crate) struct CpRestore {
     /// Directory that `allot controlplane backup` created
     pub(crate) dir: PathBuf,
+    #[command(flatten)]
+    pub(crate) key: ImportKeyFlag,
     /// Replace the data of a control plane that has not lost it
     #[arg(long)]
     pub(crate) force: bool,

@@ -1,12 +1,15 @@
-//! The flag that selects the keys for encryption at rest.
+//! The flags that select the keys for encryption at rest, and for exported files.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
+use allotment_client::access::sign_in::login_info;
+use allotment_client::connection::PlatformClient;
 use allotment_pki::input::read_limited;
 use allotment_store::Keyring;
 use allotment_system::exit::{Code, Failure};
 use allotment_system::paths::resolve;
+use anyhow::Context as _;
 use clap::Args;
 use zeroize::Zeroizing;
 
@@ -24,7 +27,7 @@ pub(crate) struct EncryptionFlags {
 impl EncryptionFlags {
     /// Loads the key file, if there is one.
     pub(crate) fn keyring(&self) -> Result<Option<Keyring>, Failure> {
-        self.encryption_key_file.as_deref().map(|path| Ok(read_key_file(path)?.1)).transpose()
+        read_keyring(self.encryption_key_file.as_deref())
     }
 
     /// Like [`EncryptionFlags::keyring`], but rejects a key file that every copy of `data_dir` would include.
@@ -35,6 +38,70 @@ impl EncryptionFlags {
         }
         self.keyring()
     }
+}
+
+/// The flags of the commands that write a cluster's Secrets to a file (docs/adr/backups-and-snapshots.md#exported-files).
+#[derive(Clone, Debug, Args)]
+pub(crate) struct ExportKeyFlags {
+    /// Encrypt with the first key of this file, which must not be the platform's. `allot store new-key` creates it
+    #[arg(long, value_name = "FILE")]
+    encryption_key_file: Option<PathBuf>,
+    /// Write plain text, even if the platform is encrypted
+    #[arg(long, conflicts_with = "encryption_key_file")]
+    unencrypted: bool,
+}
+
+impl ExportKeyFlags {
+    /// Returns the keys for a new file, or `None` if the file may be plain.
+    pub(crate) async fn keyring_for_file(&self, platform: &PlatformClient) -> Result<Option<Keyring>, Failure> {
+        if self.unencrypted {
+            return Ok(None);
+        }
+
+        let keyring = read_keyring(self.encryption_key_file.as_deref())?;
+        let info = login_info(platform).await;
+        let info = info.context("cannot tell whether the platform is encrypted, so only --unencrypted works")?;
+
+        let message = match &keyring {
+            None if !info.encryption_keys.is_empty() => {
+                "the platform is encrypted, and the cluster's Secrets would leave it in plain text; create a key of \
+                 your own with `allot store new-key FILE` and pass --encryption-key-file FILE, or pass --unencrypted"
+            }
+            Some(keyring) if info.encryption_keys.contains(&keyring.current().to_string()) => {
+                "--encryption-key-file has a key of the platform, with which the reader of this export could open all \
+                 its data; create a key of your own with `allot store new-key FILE`"
+            }
+            _ => return Ok(keyring),
+        };
+        Err(Failure::new(Code::Failed, message))
+    }
+
+    /// Like [`ExportKeyFlags::keyring_for_file`], but requires no key, because the next program can encrypt.
+    pub(crate) async fn keyring_for_pipe(&self, platform: &PlatformClient) -> Result<Option<Keyring>, Failure> {
+        if self.encryption_key_file.is_none() {
+            return Ok(None);
+        }
+        self.keyring_for_file(platform).await
+    }
+}
+
+/// The flag of the commands that read a file for which [`ExportKeyFlags`] has chosen the key.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct ImportKeyFlag {
+    /// File with the key that encrypted the data, if it is encrypted
+    #[arg(long, value_name = "FILE")]
+    encryption_key_file: Option<PathBuf>,
+}
+
+impl ImportKeyFlag {
+    /// Loads the key file, if there is one.
+    pub(crate) fn keyring(&self) -> Result<Option<Keyring>, Failure> {
+        read_keyring(self.encryption_key_file.as_deref())
+    }
+}
+
+fn read_keyring(path: Option<&Path>) -> Result<Option<Keyring>, Failure> {
+    path.map(|path| Ok(read_key_file(path)?.1)).transpose()
 }
 
 /// Returns the text of a key file and its keys.

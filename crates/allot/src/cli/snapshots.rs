@@ -7,7 +7,7 @@ use allotment_system::duration;
 use clap::builder::ArgPredicate;
 use clap::{Args, Subcommand};
 
-use super::{ExplainFormat, Format, ObjectArgs, namespace, object_name};
+use super::{ExplainFormat, ExportKeyFlags, Format, ImportKeyFlag, ObjectArgs, namespace, object_name};
 
 /// `allot create snapshot`
 #[derive(Clone, Debug, Args)]
@@ -26,10 +26,13 @@ pub(crate) struct CreateSnapshot {
     pub(crate) object: ObjectArgs,
     /// Name of the cluster, in the same namespace
     #[arg(long, value_name = "CLUSTER", value_parser = object_name, required_unless_present = "from_file")]
+    #[arg(conflicts_with = "encryption_key_file")]
     pub(crate) cluster: Option<String>,
     /// Take the content from a file that `allot export snapshot` wrote, or with - from standard input
     #[arg(long, value_name = "FILE", conflicts_with_all = ["cluster", "with_volumes", "without_volumes", "interrupt_jobs", "replace"])]
     pub(crate) from_file: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) key: ImportKeyFlag,
     /// Give all claims of the file this StorageClass
     #[arg(long, value_name = "NAME", value_parser = object_name, conflicts_with = "cluster")]
     pub(crate) storage_class: Option<String>,
@@ -48,6 +51,12 @@ pub(crate) struct CreateSnapshot {
     /// Replace the content of an existing snapshot. Copies get the old content until then
     #[arg(long)]
     pub(crate) replace: bool,
+    /// Replace a teammate's snapshot without asking
+    #[arg(short, long, requires = "replace")]
+    pub(crate) yes: bool,
+    /// Let the team's members with the role creator, such as CI jobs, copy the snapshot with its Secrets
+    #[arg(long)]
+    pub(crate) for_creators: bool,
     /// Maximum time to wait. With --with-volumes, the default is 1h, and with --from-file 6h
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration::parse, allow_hyphen_values = true)]
     #[arg(default_value_if("with_volumes", "true", "1h"))]
@@ -68,16 +77,22 @@ pub(crate) enum Export {
 #[command(after_help = "\
 Examples:
   allot export snapshot golden golden.snapshot
+  allot export snapshot golden golden.snapshot --encryption-key-file ~/backup.keys
   allot create snapshot golden --from-file golden.snapshot
 
-You need the verb `use` on the snapshot. The file holds the cluster's Secrets, and is not encrypted. It gets mode 0600, \
-and appears only once it is complete.")]
+You need the verb `use` on the snapshot. The file holds the cluster's Secrets, so an encrypted platform requires your \
+own key, a pipe or --unencrypted. The file gets mode 0600, and appears only once it is complete.")]
 pub(crate) struct ExportSnapshot {
     #[command(flatten)]
     pub(crate) object: ObjectArgs,
     /// New file to write, or - for standard output
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
+    #[command(flatten)]
+    pub(crate) key: ExportKeyFlags,
+    /// Only check the key and the file's path. The snapshot need not exist yet
+    #[arg(long)]
+    pub(crate) dry_run: bool,
     /// Maximum time for the download
     #[arg(long, value_name = "DURATION", default_value = "6h", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) timeout: Duration,
@@ -132,6 +147,9 @@ pub(crate) struct DeleteSnapshot {
     /// Namespace of the snapshots [default: from the kubeconfig context]
     #[arg(short, long, value_name = "NAMESPACE", value_parser = namespace)]
     pub(crate) namespace: Option<String>,
+    /// Delete a teammate's snapshot without asking
+    #[arg(short, long)]
+    pub(crate) yes: bool,
     /// Maximum time to wait
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) timeout: Duration,

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{self, IsTerminal as _};
 use std::os::fd::AsFd as _;
+use std::os::unix::fs::FileTypeExt as _;
 use std::path::Path;
 
 use allotment_api::requests::SnapshotContent;
@@ -12,6 +13,7 @@ use allotment_client::connection::{self, Target};
 use allotment_client::snapshots::snapshot_files::{self, Import, Source};
 use allotment_core::snapshots::file::{ImportOptions, Manifest};
 use allotment_machinery::printable::counted;
+use allotment_store::{KeyId, Keyring};
 use allotment_system::duration;
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::files::NewFile;
@@ -25,37 +27,45 @@ use crate::output::{note, with_hint};
 /// The size of one write to the file.
 const BUFFER_BYTES: usize = 256 << 10;
 
+/// The result of an export.
+struct Written {
+    key: Option<KeyId>,
+    /// Unset after a dry run.
+    manifest: Option<Manifest>,
+}
+
 pub(super) async fn export(target: &Target, arguments: ExportSnapshot) -> Outcome {
     let stop = stop_signal()?;
-    let ExportSnapshot { object, file: path, timeout } = arguments;
+    let path = &arguments.file;
     let cannot_write = || format!("cannot write {}", path.display());
-    let new_file = if is_stream(&path) { None } else { Some(NewFile::create(&path).with_context(cannot_write)?) };
+    let new_file = if is_stream(path) { None } else { Some(NewFile::create(path).with_context(cannot_write)?) };
     let file = match &new_file {
         Some(file) => file.as_file().try_clone()?,
         None => private_stdout()?,
     };
-    let mut out = BufWriter::with_capacity(BUFFER_BYTES, tokio::fs::File::from_std(file));
-    let exporting = async {
-        let platform = connection::discover_strictly(target).await?.connect().await?;
-        let scope = Scope::new(platform, object.namespace.as_deref(), timeout);
-        snapshot_files::export(&scope, &object.name, &mut out).await
-    };
+
     let result = if new_file.is_some() { "no file was written" } else { "the output is incomplete" };
-    let manifest = tokio::select! {
+    let written = tokio::select! {
         biased;
         () = stop => Err(Failure::new(Code::Interrupted, format!("interrupted; {result}, and the snapshot is unchanged"))),
-        () = tokio::time::sleep(timeout) => {
-            Err(anyhow!("timed out after {}, so {result}; raise --timeout", duration::human(timeout)).into())
+        () = tokio::time::sleep(arguments.timeout) => {
+            Err(anyhow!("timed out after {}, so {result}; raise --timeout", duration::human(arguments.timeout)).into())
         }
-        manifest = Box::pin(exporting) => manifest,
+        written = Box::pin(write(target, &arguments, file)) => written,
     }?;
+
+    let protection = describe_protection(written.key);
+    let Some(manifest) = written.manifest else {
+        note(&format!("The export can write its file. {protection}"));
+        return Ok(());
+    };
 
     let mut title = "the file".to_owned();
     if let Some(file) = new_file {
         file.publish().with_context(cannot_write)?;
         title = path.display().to_string();
     }
-    note(&format!("Wrote {title} ({}). It is not encrypted, and holds the cluster's Secrets.", describe(&manifest)));
+    note(&format!("Wrote {title} ({}). {protection}", describe(&manifest)));
     if manifest.is_virtual && manifest.volumes.is_none() {
         note("warning: the snapshot has no data of volumes; to include it, take the snapshot with --with-volumes");
     }
@@ -65,13 +75,32 @@ pub(super) async fn export(target: &Target, arguments: ExportSnapshot) -> Outcom
     Ok(())
 }
 
+async fn write(target: &Target, arguments: &ExportSnapshot, file: File) -> Result<Written, Failure> {
+    let platform = connection::discover_strictly(target).await?.connect().await?;
+    let keyring = if is_pipe(&file)? {
+        arguments.key.keyring_for_pipe(&platform).await?
+    } else {
+        arguments.key.keyring_for_file(&platform).await?
+    };
+    let key = keyring.as_ref().map(Keyring::current);
+    if arguments.dry_run {
+        return Ok(Written { key, manifest: None });
+    }
+
+    let scope = Scope::new(platform, arguments.object.namespace.as_deref(), arguments.timeout);
+    let mut out = BufWriter::with_capacity(BUFFER_BYTES, tokio::fs::File::from_std(file));
+    let manifest = snapshot_files::export(&scope, &arguments.object.name, keyring, &mut out).await?;
+    Ok(Written { key, manifest: Some(manifest) })
+}
+
 /// Fills a snapshot from a file, and waits for it. A failure leaves no snapshot that this command has created.
 pub(super) async fn import(scope: &Scope, arguments: &CreateSnapshot, path: &Path) -> Result<SnapshotContent, Failure> {
     let stop = stop_signal()?;
     let mut options = ImportOptions { skips_invalid: arguments.skip_invalid, ..ImportOptions::default() };
     options.storage_class.clone_from(&arguments.storage_class);
+    let keyring = arguments.key.keyring()?;
     let mut import = Import::new(scope, &arguments.object.name);
-    let importing = async { import.run(open(path).await?, &options).await };
+    let importing = async { import.run(open(path, keyring).await?, &options).await };
     let result = tokio::select! {
         biased;
         () = stop => None,
@@ -88,16 +117,16 @@ pub(super) async fn import(scope: &Scope, arguments: &CreateSnapshot, path: &Pat
     }
 }
 
-async fn open(path: &Path) -> Result<Source, Failure> {
+async fn open(path: &Path, keyring: Option<Keyring>) -> Result<Source, Failure> {
     if !is_stream(path) {
         let file = tokio::fs::File::open(path).await.with_context(|| format!("cannot read {}", path.display()))?;
-        return Source::open(file, &path.display().to_string()).await;
+        return Source::open(file, keyring, &path.display().to_string()).await;
     }
     if io::stdin().is_terminal() {
         return Err(Failure::new(Code::Usage, "standard input is a terminal; pipe the file into the command"));
     }
     let stdin = File::from(io::stdin().as_fd().try_clone_to_owned()?);
-    Source::open(tokio::fs::File::from_std(stdin), "standard input").await
+    Source::open(tokio::fs::File::from_std(stdin), keyring, "standard input").await
 }
 
 fn private_stdout() -> Result<File, Failure> {
@@ -106,6 +135,19 @@ fn private_stdout() -> Result<File, Failure> {
     }
     protect_stdout();
     Ok(File::from(io::stdout().as_fd().try_clone_to_owned()?))
+}
+
+/// Returns whether the output goes to another program. Standard output can also be redirected to a file.
+fn is_pipe(output: &File) -> io::Result<bool> {
+    let kind = output.metadata()?.file_type();
+    Ok(kind.is_fifo() || kind.is_socket())
+}
+
+fn describe_protection(key: Option<KeyId>) -> String {
+    match key {
+        Some(key) => format!("It is encrypted with key {key}, which an import needs."),
+        None => "It is not encrypted, and holds the cluster's Secrets.".to_owned(),
+    }
 }
 
 fn is_stream(path: &Path) -> bool {

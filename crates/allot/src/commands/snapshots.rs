@@ -1,16 +1,17 @@
 //! `allot create snapshot`, `get snapshots`, `explain snapshot` and `delete snapshot`.
 
-use allotment_api::requests::SnapshotContent;
+use allotment_api::requests::{ClusterSnapshot, SnapshotContent};
 use allotment_client::calls::scope::Scope;
 use allotment_client::connection::{self, Target};
 use allotment_client::snapshots::snapshot_objects::{self, Source};
 use allotment_system::duration;
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::signal::stop_signal;
-use allotment_views::snapshots::{describe, describe_volumes, notes, table};
+use allotment_views::snapshots::{FOR_CREATORS_NOTE, describe, describe_volumes, notes, table};
 use jiff::Timestamp;
 use tokio::time::Instant;
 
+use super::clusters::ownership::{Destruction, confirm_owner};
 use super::snapshot_files;
 use crate::cli::{CreateSnapshot, DeleteSnapshot, ExplainSnapshot, GetSnapshots};
 use crate::output::{self, note};
@@ -20,6 +21,14 @@ pub(super) async fn create(target: &Target, arguments: CreateSnapshot) -> Outcom
     let name = &arguments.object.name;
     let platform = connection::discover(target).await?.connect().await?;
     let scope = Scope::new(platform, arguments.object.namespace.as_deref(), arguments.timeout);
+
+    let replaced = if arguments.replace { snapshot_objects::find_replaceable(&scope, name).await? } else { None };
+    if let Some(replaced) = &replaced
+        && !arguments.yes
+    {
+        confirm_owner(&scope, replaced, Destruction::ReplaceSnapshot).await?;
+    }
+
     let content = match &arguments.from_file {
         Some(path) => Box::pin(snapshot_files::import(&scope, &arguments, path)).await?,
         None => {
@@ -27,7 +36,7 @@ pub(super) async fn create(target: &Target, arguments: CreateSnapshot) -> Outcom
             let has_chosen = arguments.with_volumes || arguments.without_volumes;
             let with_volumes = has_chosen.then_some(arguments.with_volumes);
             let source = Source { cluster, with_volumes, interrupts_jobs: arguments.interrupt_jobs };
-            take(&scope, name, source, arguments.replace).await?
+            take(&scope, name, source, replaced.as_ref()).await?
         }
     };
     note(&format!("Created snapshot {name} in {} ({}).", duration::human(started.elapsed()), describe(&content)));
@@ -37,19 +46,33 @@ pub(super) async fn create(target: &Target, arguments: CreateSnapshot) -> Outcom
     for line in notes(&content) {
         note(&line);
     }
+
+    if arguments.for_creators {
+        snapshot_objects::open_to_creators(&scope, name).await?;
+        note(FOR_CREATORS_NOTE);
+    } else if replaced.as_ref().is_some_and(ClusterSnapshot::is_for_creators) {
+        let is_kept = snapshot_objects::get(&scope.platform, &scope.namespace, name).await?.is_for_creators;
+        let ended =
+            "Its source has changed, so the role creator can no longer copy it. To allow that, pass --for-creators.";
+        note(if is_kept { FOR_CREATORS_NOTE } else { ended });
+    }
     note(&format!("\n  allot create cluster NAME --from {}", scope.arguments(name)));
     Ok(())
 }
 
 /// Takes a snapshot of a cluster, and waits for it.
-async fn take(scope: &Scope, name: &str, source: Source<'_>, replaces: bool) -> Result<SnapshotContent, Failure> {
+async fn take(
+    scope: &Scope,
+    name: &str,
+    source: Source<'_>,
+    replaced: Option<&ClusterSnapshot>,
+) -> Result<SnapshotContent, Failure> {
     let stop = stop_signal()?;
     let mut continuation = None;
     let taking = async {
-        let submitted = if replaces {
-            snapshot_objects::submit_replacement(scope, name, source).await?
-        } else {
-            snapshot_objects::submit(scope, name, source).await?
+        let submitted = match replaced {
+            Some(replaced) => snapshot_objects::submit_replacement(scope, replaced, source).await?,
+            None => snapshot_objects::submit(scope, name, source).await?,
         };
         if source.with_volumes == Some(true) {
             note(&format!(
@@ -104,7 +127,14 @@ pub(super) async fn delete(target: &Target, arguments: DeleteSnapshot) -> Outcom
     let platform = connection::discover_strictly(target).await?.connect().await?;
     let scope = Scope::new(platform, arguments.namespace.as_deref(), arguments.timeout);
     for name in &arguments.names {
-        note(&snapshot_objects::delete(&scope, name).await?);
+        let Some(snapshot) = scope.get::<ClusterSnapshot>(name).await? else {
+            note(&format!("Snapshot {name} does not exist in namespace {}.", scope.namespace));
+            continue;
+        };
+        if !arguments.yes {
+            confirm_owner(&scope, &snapshot, Destruction::DeleteSnapshot).await?;
+        }
+        note(&snapshot_objects::delete(&scope, &snapshot).await?);
     }
     Ok(())
 }

@@ -1,5 +1,6 @@
 //! Streams a snapshot into a file, and a file into a snapshot (docs/adr/volumes.md#snapshot-files).
 
+mod content;
 mod export;
 mod import;
 mod verifier;

@@ -70,7 +70,7 @@ pub async fn submit(scope: &Scope, name: &str, source: Source<'_>) -> Result<Clu
     let namespace = &scope.namespace;
     let existing = scope.get::<ClusterSnapshot>(name).await?;
     if let Some(failed) = existing.filter(|it| it.annotations().contains_key(ClusterSnapshot::FAILURE)) {
-        scope.delete(&failed).await?;
+        remove(scope, &failed).await?;
     }
     let mut desired = ClusterSnapshot::of_request(name, source.cluster);
     desired.spec.with_volumes = source.with_volumes;
@@ -80,19 +80,26 @@ pub async fn submit(scope: &Scope, name: &str, source: Source<'_>) -> Result<Clu
             let delete = delete_command(scope, name);
             anyhow!("snapshot {namespace}/{name} already exists; choose another name, pass --replace, or run {delete}")
         } else {
-            scope.error::<ClusterSnapshot>(name, &error)
+            write_error(scope, name, &error)
         }
     })?;
     Ok(created)
 }
 
-/// Like [`submit`], but asks an existing snapshot for a new version. Copies get the old one until that is complete.
-pub async fn submit_replacement(scope: &Scope, name: &str, source: Source<'_>) -> Result<ClusterSnapshot, Failure> {
+/// Returns the snapshot whose content a replacement would destroy. A failed one has none, and [`submit`] replaces it.
+pub async fn find_replaceable(scope: &Scope, name: &str) -> anyhow::Result<Option<ClusterSnapshot>> {
     let existing = scope.get::<ClusterSnapshot>(name).await?;
-    let Some(existing) = existing.filter(|it| !it.annotations().contains_key(ClusterSnapshot::FAILURE)) else {
-        return submit(scope, name, source).await;
-    };
-    if has_data(&existing) && source.with_volumes.is_none() {
+    Ok(existing.filter(|it| !it.annotations().contains_key(ClusterSnapshot::FAILURE)))
+}
+
+/// Like [`submit`], but asks an existing snapshot for a new version. Copies get the old one until that is complete.
+pub async fn submit_replacement(
+    scope: &Scope,
+    existing: &ClusterSnapshot,
+    source: Source<'_>,
+) -> Result<ClusterSnapshot, Failure> {
+    let name = &existing.name_any();
+    if has_data(existing) && source.with_volumes.is_none() {
         return Err(anyhow!(
             "snapshot {name} holds the data of volumes, which this replacement would delete; pass --with-volumes, or \
              --without-volumes to accept that"
@@ -108,7 +115,33 @@ pub async fn submit_replacement(scope: &Scope, name: &str, source: Source<'_>) -
         "fromFile": null,
     }});
     let patched = scope.api::<ClusterSnapshot>().patch(name, &PatchParams::default(), &Patch::Merge(patch)).await;
-    Ok(patched.map_err(|error| scope.error::<ClusterSnapshot>(name, &error))?)
+    Ok(patched.map_err(|error| write_error(scope, name, &error))?)
+}
+
+/// Lets the team's members with the role `creator` copy a snapshot.
+pub async fn open_to_creators(scope: &Scope, name: &str) -> anyhow::Result<()> {
+    let patch = serde_json::json!({"metadata": {"annotations": {ClusterSnapshot::FOR_CREATORS: "true"}}});
+    let patched = scope.api::<ClusterSnapshot>().patch(name, &PatchParams::default(), &Patch::Merge(patch)).await;
+    patched.map(drop).map_err(|error| write_error(scope, name, &error))
+}
+
+/// Explains why a snapshot was not written. RBAC's own message has no advice.
+pub(super) fn write_error(scope: &Scope, name: &str, error: &kube::Error) -> anyhow::Error {
+    let message = errors::explain(error);
+    if !["create", "patch", "delete"].into_iter().any(|verb| errors::is_denied_by_rbac(&message, verb)) {
+        return scope.error::<ClusterSnapshot>(name, error);
+    }
+    anyhow!(
+        "writing snapshot {name} is forbidden: your role in namespace {} cannot take, replace or delete snapshots; ask \
+         an admin of the team to do it. With --for-creators, they let the role creator copy the snapshot",
+        scope.namespace
+    )
+}
+
+/// Deletes a snapshot, and waits until it is gone.
+pub(super) async fn remove(scope: &Scope, snapshot: &ClusterSnapshot) -> anyhow::Result<()> {
+    scope.start_deletion(snapshot).await.map_err(|error| write_error(scope, &snapshot.name_any(), &error))?;
+    scope.wait_for_deletion(snapshot).await
 }
 
 /// Returns whether a submitted snapshot keeps an earlier version until its new one is complete.
@@ -188,14 +221,13 @@ fn delete_command(scope: &Scope, name: &str) -> String {
 }
 
 /// Deletes a snapshot, waits until it is gone, and returns the message for the user.
-pub async fn delete(scope: &Scope, name: &str) -> anyhow::Result<String> {
-    let Some(snapshot) = scope.get::<ClusterSnapshot>(name).await? else {
-        return Ok(format!("Snapshot {name} does not exist in namespace {}.", scope.namespace));
-    };
-    if let Some(warning) = deletion_warning(&snapshot) {
+pub async fn delete(scope: &Scope, snapshot: &ClusterSnapshot) -> anyhow::Result<String> {
+    if let Some(warning) = deletion_warning(snapshot) {
         note(&warning);
     }
-    scope.delete(&snapshot).await?;
+    remove(scope, snapshot).await?;
+
+    let name = snapshot.name_any();
     let mut message = format!("Deleted snapshot {name}. Its copies are not affected.");
     let purposes = scope.platform.list::<Purpose>(None, PAGE_SIZE).await.unwrap_or_default();
     for purpose in purposes {

@@ -1,6 +1,5 @@
 //! `allot delete cluster`: deletes a ClusterRequest with its access, its dedicated Cluster and its kubeconfig.
 
-use allotment_api::names::CREATED_BY;
 use allotment_api::requests::ClusterRequest;
 use allotment_client::access::kubeconfig_file;
 use allotment_client::access::merge;
@@ -11,10 +10,9 @@ use allotment_client::connection::{self, Target};
 use allotment_core::requests::DeletedCluster;
 use allotment_system::exit::Outcome;
 use allotment_views::request::granted;
-use anyhow::{anyhow, ensure};
-use kube::ResourceExt as _;
+use anyhow::anyhow;
 
-use super::access::other_creator;
+use super::ownership::{Destruction, confirm_owner};
 use crate::cli::DeleteCluster;
 use crate::commands::hosts::local_host;
 use crate::commands::images;
@@ -45,7 +43,7 @@ pub(crate) async fn run(target: &Target, arguments: DeleteCluster) -> Outcome {
 
 async fn delete_existing(scope: &Scope, mut request: ClusterRequest, arguments: &DeleteCluster) -> Outcome {
     if !arguments.yes {
-        confirm_owner(scope, &request.name_any(), request.annotations().get(CREATED_BY)).await?;
+        confirm_owner(scope, &request, Destruction::DeleteCluster).await?;
     }
     if arguments.now {
         request = skip_idle_grace(scope, &request).await?;
@@ -94,16 +92,6 @@ fn refuse_namesakes(scope: &Scope, name: &str, namesakes: &[DeletedCluster]) -> 
         message += &format!("\n  `allot delete cluster {arguments} --now` erases {}", deleted.describe_origin());
     }
     anyhow!(message)
-}
-
-/// Fails unless the cluster is the user's own, or the user confirms its deletion on a terminal.
-async fn confirm_owner(scope: &Scope, name: &str, creator: Option<&String>) -> anyhow::Result<()> {
-    let Some(creator) = other_creator(scope, creator).await? else { return Ok(()) };
-    ensure!(merge::can_prompt(), "{creator} has created cluster {name}; to delete it with its data, pass --yes");
-
-    let question = format!("{creator} has created cluster {name}. Deleting it destroys its data.");
-    ensure!(merge::confirm(&[question])?, "cluster {name} was not deleted");
-    Ok(())
 }
 
 fn remove_kubeconfigs(scope: &Scope, name: &str) -> anyhow::Result<()> {

@@ -13,6 +13,7 @@ pub(crate) mod kubeconfig;
 mod kubeconfig_output;
 pub(crate) mod moves;
 pub(crate) mod nodes;
+pub(crate) mod ownership;
 pub(crate) mod run;
 pub(crate) mod selection;
 pub(crate) mod share;

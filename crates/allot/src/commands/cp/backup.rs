@@ -1,18 +1,19 @@
 //! `allot controlplane backup`: saves a control plane's etcd snapshot, objects and Secrets to a directory.
 
 use std::fs::{self, File, Permissions};
-use std::io::Read as _;
+use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::Path;
 
-use allotment_api::controlplanes::RuntimeKind;
+use allotment_api::controlplanes::{ComponentKind, RuntimeKind};
 use allotment_api::requests::ClusterRequest;
 use allotment_client::clusters::control_planes::{explain_transfer, get_control_plane};
 use allotment_client::clusters::request_status;
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_controllers::controlplanes::transfer::{Backup, Location};
 use allotment_framework::ObjectKey;
-use allotment_system::files::write_private;
+use allotment_store::Keyring;
+use allotment_store::encrypted_file::{Reader, Writer};
 use anyhow::{Context as _, Result, ensure};
 use aws_lc_rs::digest::{self, SHA256, SHA256_OUTPUT_LEN};
 use kube::Api;
@@ -25,6 +26,8 @@ use crate::output::note;
 pub(super) const MANIFEST: &str = "control-plane.json";
 pub(super) const SNAPSHOT: &str = "etcd.db";
 pub(super) const FORMAT: u32 = 1;
+/// The size of one read of a snapshot.
+const READ_BYTES: u64 = 64 << 10;
 
 /// Everything in a backup other than the snapshot.
 #[derive(Serialize, Deserialize)]
@@ -38,16 +41,26 @@ pub(super) struct Manifest {
 
 /// Writes the backup. The directory appears only once it is complete.
 pub(crate) async fn run(target: &Target, arguments: CpBackup) -> Result<()> {
-    let CpBackup { name, dir, namespace, etcd_endpoint } = arguments;
+    let CpBackup { name, dir, namespace, etcd_endpoint, key } = arguments;
     ensure!(!dir.exists(), "{} already exists; choose a new directory for the backup", dir.display());
     let platform = PlatformClient::connect(target).await?;
     let namespace = namespace.unwrap_or_else(|| platform.namespace.clone());
-    let location = Location { key: find_key(&platform, &namespace, &name).await?, client: platform.client };
+    let location = Location { key: find_key(&platform, &namespace, &name).await?, client: platform.client.clone() };
     let objects = Backup::read(&location).await.map_err(explain_transfer)?;
     ensure!(
         objects.plane().runtime != RuntimeKind::Logical,
         "{namespace}/{name} uses the logical runtime, which has no etcd; back up the server's data directory instead"
     );
+
+    let keyring = key.keyring_for_file(&platform).await.map_err(|failure| failure.error)?;
+    let keyring = keyring.as_ref();
+    let has_external_etcd = objects.unmanaged_component() == Some(ComponentKind::Etcd);
+    ensure!(
+        !has_external_etcd || keyring.is_none(),
+        "{namespace}/{name} has an external etcd, whose tools cannot restore an encrypted snapshot; pass --unencrypted, \
+         and encrypt the directory yourself"
+    );
+
     for name in objects.missing_authorities() {
         note(&format!("warning: the Secret {name} is missing; you will have to supply it after a restore"));
     }
@@ -61,13 +74,24 @@ pub(crate) async fn run(target: &Target, arguments: CpBackup) -> Result<()> {
     let partial = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir_in(&parent);
     let partial = partial.with_context(|| format!("cannot write to {}", parent.display()))?;
     let path = partial.path().join(SNAPSHOT);
-    snapshot.save(&mut File::options().write(true).create_new(true).mode(0o600).open(&path)?).await?;
-    verify_snapshot(&path)?;
-    write_private(&partial.path().join(MANIFEST), &serde_json::to_vec_pretty(&manifest)?)?;
+    let mut file = create(&path, keyring)?;
+    snapshot.write_to(&mut file).await?;
+    file.finish()?.sync_all()?;
+    verify_snapshot(&path, keyring)?;
+
+    let mut file = create(&partial.path().join(MANIFEST), keyring)?;
+    file.write_all(&serde_json::to_vec_pretty(&manifest)?)?;
+    file.finish()?.sync_all()?;
+
     File::open(partial.path())?.sync_all()?;
     fs::rename(partial.path(), &dir).with_context(|| format!("cannot create {}", dir.display()))?;
     File::open(parent)?.sync_all()?;
-    note(&format!("saved {namespace}/{name} to {}; it holds the CA keys, so keep it private", dir.display()));
+
+    let protection = match keyring {
+        Some(keyring) => format!("it is encrypted with key {}, which a restore needs", keyring.current()),
+        None => "it holds the CA keys, so keep it private".to_owned(),
+    };
+    note(&format!("saved {namespace}/{name} to {}; {protection}", dir.display()));
     Ok(())
 }
 
@@ -89,17 +113,31 @@ async fn find_key(platform: &PlatformClient, namespace: &str, name: &str) -> Res
     Ok(ObjectKey::of(&plane.metadata))
 }
 
+/// Creates a private file, which is encrypted if there is a keyring.
+fn create(path: &Path, keyring: Option<&Keyring>) -> io::Result<Writer<File>> {
+    let file = File::options().write(true).create_new(true).mode(0o600).open(path)?;
+    Ok(Writer::new(file, keyring.cloned()))
+}
+
+/// Opens a file of a backup, and decrypts it if it is encrypted.
+pub(super) fn open(path: &Path, keyring: Option<&Keyring>) -> io::Result<Reader<File>> {
+    Ok(Reader::new(File::open(path)?, keyring.cloned()))
+}
+
 /// Checks the SHA-256 hash with which etcd ends a snapshot.
-pub(super) fn verify_snapshot(path: &Path) -> Result<()> {
-    let file = File::open(path).with_context(|| format!("cannot read {}", path.display()))?;
-    let mut database = (&file).take(file.metadata()?.len().saturating_sub(SHA256_OUTPUT_LEN as u64));
+pub(super) fn verify_snapshot(path: &Path, keyring: Option<&Keyring>) -> Result<()> {
+    let unreadable = || format!("cannot read {}", path.display());
+    let mut snapshot = open(path, keyring).with_context(unreadable)?;
     let mut hash = digest::Context::new(&SHA256);
-    let mut buffer = vec![0; 64 * 1024];
-    while let count @ 1.. = database.read(&mut buffer)? {
-        hash.update(&buffer[..count]);
+
+    // The length of an encrypted snapshot is unknown, so the bytes that could be its hash wait here.
+    let mut tail = Vec::new();
+    while snapshot.by_ref().take(READ_BYTES).read_to_end(&mut tail).with_context(unreadable)? > 0 {
+        let database_bytes = tail.len().saturating_sub(SHA256_OUTPUT_LEN);
+        hash.update(&tail[..database_bytes]);
+        tail.drain(..database_bytes);
     }
-    buffer.clear();
-    (&file).read_to_end(&mut buffer)?;
-    ensure!(hash.finish().as_ref() == buffer, "{} is truncated or damaged: its checksum differs", path.display());
+
+    ensure!(hash.finish().as_ref() == tail, "{} is truncated or damaged: its checksum differs", path.display());
     Ok(())
 }

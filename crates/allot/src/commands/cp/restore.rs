@@ -2,7 +2,7 @@
 //!
 //! The backup is verified before anything changes. An interrupted restore can be run again.
 
-use std::fs::File;
+use std::io::Read as _;
 use std::path::Path;
 use std::time::Duration;
 
@@ -17,6 +17,8 @@ use allotment_controllers::runtimes::etcd::Snapshot;
 use allotment_processes::assets::Assets;
 use allotment_processes::control_planes::{Ports, Restore};
 use allotment_server::env::system_env;
+use allotment_store::Keyring;
+use allotment_store::encrypted_file::Reader;
 use allotment_system::paths;
 use allotment_views::control_plane::{condition, not_ready};
 use anyhow::{Context as _, Result, ensure};
@@ -24,7 +26,7 @@ use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::backup::{FORMAT, MANIFEST, Manifest, SNAPSHOT, verify_snapshot};
+use super::backup::{FORMAT, MANIFEST, Manifest, SNAPSHOT, open, verify_snapshot};
 use crate::cli::CpRestore;
 use crate::output::note;
 
@@ -38,15 +40,16 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Restores the backup and waits until the control plane is ready.
 pub(crate) async fn run(target: &Target, arguments: CpRestore) -> Result<()> {
-    let Manifest { objects: backup, revision, .. } = read_manifest(&arguments.dir)?;
+    let keyring = arguments.key.keyring().map_err(|failure| failure.error)?;
+    let Manifest { objects: backup, revision, .. } = read_manifest(&arguments.dir, keyring.as_ref())?;
     let saved = backup.plane();
     let path = arguments.dir.join(SNAPSHOT);
     ensure!(
         backup.unmanaged_component() != Some(ComponentKind::Etcd),
         "the backup is from an external etcd; restore its {SNAPSHOT} with that etcd's own tools"
     );
-    verify_snapshot(&path)?;
-    let snapshot = Snapshot::from_file(File::open(path)?, revision);
+    verify_snapshot(&path, keyring.as_ref())?;
+    let snapshot = Snapshot::from_file(open(&path, keyring.as_ref())?, revision);
     let location = Location { client: PlatformClient::connect(target).await?.client, key: saved.key() };
     let existing = location.find().await.map_err(explain_transfer)?;
     if let Some(existing) = &existing {
@@ -120,11 +123,16 @@ async fn resume(location: &Location, ncp: &NestedControlPlane) -> Result<(), Run
     location.annotate(ncp, json!({names::PAUSED: null, RESTORED_AT: system_env().now().to_string()})).await
 }
 
-fn read_manifest(dir: &Path) -> Result<Manifest> {
+fn read_manifest(dir: &Path, keyring: Option<&Keyring>) -> Result<Manifest> {
     let path = dir.join(MANIFEST);
     let invalid = || format!("cannot read {}; pass a directory from `allot controlplane backup`", path.display());
-    let value: Value =
-        serde_json::from_slice(&allotment_pki::input::read_file(&path).with_context(invalid)?).with_context(invalid)?;
+    let stored = allotment_pki::input::read_file(&path).with_context(invalid)?;
+
+    let mut json = Vec::new();
+    let decoded = Reader::new(stored.as_slice(), keyring.cloned()).read_to_end(&mut json);
+    decoded.with_context(|| format!("cannot read {}", path.display()))?;
+
+    let value: Value = serde_json::from_slice(&json).with_context(invalid)?;
     ensure!(value["format"] == FORMAT, "{} has the format {}; use a newer allot", path.display(), value["format"]);
     serde_json::from_value(value).with_context(invalid)
 }

@@ -179,7 +179,7 @@ async fn cancelled_or_failed_version_lets_the_pods_return_and_keeps_the_earlier_
     let error = Api::<Pod>::default_namespaced(dev.clone()).logs("db-0", &Default::default()).await;
     assert!(error.expect_err("nothing wakes it").to_string().contains("until snapshot golden has copied"));
     jane.cannot("wake cluster dev --timeout 2s", "the change stays requested");
-    jane.can("delete snapshot golden", "This cancels snapshot golden");
+    jane.can("delete snapshot golden --yes", "This cancels snapshot golden");
     wait_for_phase(&dev, "db-0", "Running").await;
     drop(stall);
     wait_for_versions(&host, 0).await;

@@ -121,7 +121,7 @@ async fn plain_request_gets_the_snapshot_and_lifetime_of_the_teams_default_purpo
     assert_eq!(applied.data["spec"]["purposes"], json!(["preview"]));
     owner.can("create cluster base", "");
 
-    fixture.operate("delete snapshot add-ons -n garden-shop", "Purpose preview uses it");
+    fixture.operate("delete snapshot add-ons -n garden-shop --yes", "Purpose preview uses it");
     fixture.operate("team set shop --default-purpose none", "Default Purpose:  the platform's default");
     job.can("create cluster plain", "Created");
     assert_eq!(requests.get("plain").await.expect("the request").spec.purposes, ["mcp"]);

@@ -11,6 +11,8 @@ mod previews;
 mod quotas;
 mod roles;
 mod runs;
+mod snapshot_keys;
+mod snapshots;
 
 use std::path::PathBuf;
 use std::process::{Command, Stdio};

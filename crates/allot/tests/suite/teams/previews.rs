@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::issuers::start_trusting;
 use super::{Fixture, arguments_of};
 use crate::create_cluster::check_command;
-use crate::harness::{TestEnv, client, client_from, create_namespace, embedded_only, isolated};
+use crate::harness::{TestEnv, client, client_from, create_namespace, isolated, kube_apiserver_in_soak};
 use crate::login::Issuer;
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
@@ -122,7 +122,7 @@ fn write_program(path: &Path, script: &str) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Node.js and Helm"]
 async fn workflow_of_the_guide_creates_updates_and_deletes_a_preview() {
-    embedded_only!("the workflow is the same in both modes");
+    kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let issuer = Issuer::start(&env);
     let fixture = start_trusting(env, &issuer, &[]).await;
@@ -131,8 +131,8 @@ async fn workflow_of_the_guide_creates_updates_and_deletes_a_preview() {
     let ingress = "--domain apps.example.test --ingress-class public --ingress-namespace ingress";
     fixture.operate(&format!("create host lab {ingress} --yes"), "");
     fixture.operate("create cluster base --pods -n garden-shop", "Created");
-    fixture.operate("create snapshot golden --cluster base -n garden-shop", "");
-    let printed = fixture.operate("team add shop --user oidc:shop-main", "Added");
+    fixture.operate("create snapshot golden --cluster base -n garden-shop --for-creators", "");
+    let printed = fixture.operate("team add shop --user oidc:shop-main --role creator", "Added");
     let repository = Repository::new(&fixture, arguments_of(&printed), &issuer.token("shop-main"));
     let describe = || -> Value {
         serde_json::from_str(&fixture.operate("explain cluster pr-12 -n garden-shop -o json", "")).expect("JSON")

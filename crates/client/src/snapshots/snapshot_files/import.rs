@@ -12,6 +12,7 @@ use allotment_core::snapshots::upload::awaits_file;
 use allotment_framework::client::StreamResponse;
 use allotment_framework::is_conflict;
 use allotment_machinery::sync::IgnorePoison as _;
+use allotment_store::Keyring;
 use allotment_system::exit::{Code, Failure};
 use allotment_system::terminal::note;
 use anyhow::{Context as _, anyhow};
@@ -23,23 +24,23 @@ use http_body_util::StreamBody;
 use kube::ResourceExt as _;
 use kube::client::Body;
 use tokio::fs::File;
-use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _};
+use tokio::io::AsyncSeekExt as _;
 
+use super::content::Content;
 use super::verifier::{Flaw, Verifier};
 use super::{Bar, connect, failure_of, read_body};
 use crate::calls::errors;
 use crate::calls::scope::{Scope, post_params};
 use crate::calls::wait::{self, WaitStatus};
+use crate::snapshots::snapshot_objects::{remove, write_error};
 
-/// The size of one read of the file.
-const PIECE_BYTES: usize = 256 << 10;
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 /// The time for deleting the snapshot of a failed import.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A file whose manifest has been read.
 pub struct Source {
-    file: File,
+    content: Content,
     /// The bytes that were read from a pipe, and must be sent first.
     start: Vec<u8>,
     manifest: Manifest,
@@ -65,7 +66,7 @@ struct Sent {
 
 impl Source {
     /// Reads the manifest. A regular file is verified completely, so that a damaged one costs no upload.
-    pub async fn open(mut file: File, title: &str) -> Result<Self, Failure> {
+    pub async fn open(mut file: File, keyring: Option<Keyring>, title: &str) -> Result<Self, Failure> {
         let unreadable = || format!("cannot read {title}");
         let flawed =
             |flaw: Flaw| Failure::new(Code::Denied, format!("cannot import {title}: {flaw}; {}", file::ADVICE));
@@ -73,11 +74,13 @@ impl Source {
         // Standard input can be a regular file, of which a part has been read.
         let offset =
             if metadata.is_file() { Some(file.stream_position().await.with_context(unreadable)?) } else { None };
+
+        let mut content = Content::new(file, keyring.clone());
         let mut bar = Bar::start("verifying");
         let mut verifier = Verifier::new();
         let mut start = Vec::new();
         let mut bytes = 0;
-        while let Some(piece) = read_piece(&mut file).await.with_context(unreadable)? {
+        while let Some(piece) = content.next().await.map_err(|error| error.into_failure(title))? {
             verifier.push(&piece).map_err(flawed)?;
             if offset.is_some() {
                 bytes += piece.len() as u64;
@@ -86,18 +89,21 @@ impl Source {
             }
             start.extend_from_slice(&piece);
             if let Some(manifest) = verifier.manifest() {
-                return Ok(Source { file, start, bytes: manifest.total_bytes(), manifest: manifest.clone() });
+                return Ok(Source { content, start, bytes: manifest.total_bytes(), manifest: manifest.clone() });
             }
         }
         let manifest = verifier.finish().map_err(flawed)?;
+
+        let mut file = content.into_file();
         file.seek(io::SeekFrom::Start(offset.unwrap_or_default())).await.with_context(unreadable)?;
-        Ok(Source { file, start, manifest, bytes })
+        Ok(Source { content: Content::new(file, keyring), start, manifest, bytes })
     }
 
     /// Returns the whole file, and counts it in `sent`.
     fn into_pieces(self, sent: Arc<Mutex<Sent>>) -> impl Stream<Item = io::Result<Bytes>> + Send + 'static {
-        let rest = stream::try_unfold(self.file, |mut file| async move {
-            Ok(read_piece(&mut file).await?.map(|piece| (piece, file)))
+        let rest = stream::try_unfold(self.content, |mut content| async move {
+            let piece = content.next().await.map_err(io::Error::other)?;
+            Ok(piece.map(|piece| (piece, content)))
         });
         stream::iter([Ok(Bytes::from(self.start))]).chain(rest).map(move |piece: io::Result<Bytes>| {
             let mut sent = sent.lock().ignore_poison();
@@ -164,7 +170,7 @@ impl<'a> Import<'a> {
         match scope.get::<ClusterSnapshot>(name).await? {
             Some(existing) if awaits_file(&existing) => return Ok(()),
             Some(failed) if failed.annotations().contains_key(ClusterSnapshot::FAILURE) => {
-                scope.delete(&failed).await?
+                remove(scope, &failed).await?
             }
             _ => {}
         }
@@ -172,7 +178,7 @@ impl<'a> Import<'a> {
         desired.spec.from_file = true;
         let created: ClusterSnapshot = scope.api().create(&post_params(), &desired).await.map_err(|error| {
             if !is_conflict(&error) {
-                return scope.error::<ClusterSnapshot>(name, &error);
+                return write_error(scope, name, &error);
             }
             let delete = format!("`allot delete snapshot {}`", scope.arguments(name));
             anyhow!("snapshot {}/{name} already exists; choose another name, or run {delete}", scope.namespace)
@@ -227,12 +233,6 @@ impl<'a> Import<'a> {
             None => anyhow!("{action}: {}", errors::explain(error)).into(),
         }
     }
-}
-
-async fn read_piece(file: &mut File) -> io::Result<Option<Bytes>> {
-    let mut piece = Vec::with_capacity(PIECE_BYTES);
-    let length = file.read_buf(&mut piece).await?;
-    Ok((length > 0).then(|| piece.into()))
 }
 
 /// Returns a request body that is read on demand. kube makes such a body only for a response, so this asks for one.

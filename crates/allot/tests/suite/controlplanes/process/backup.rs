@@ -10,7 +10,7 @@ use kube::{Api, ResourceExt as _};
 use serde_json::json;
 
 use super::fixture::{PROGRAM_TIMEOUT, Plane, assets, has_reason, patched, start};
-use crate::harness::{TestEnv, control_plane_pids, create, embedded_only, run, signal, wait_for_deletion};
+use crate::harness::{Server, TestEnv, control_plane_pids, create, embedded_only, run, signal, wait_for_deletion};
 
 fn allot(env: &TestEnv, arguments: &[&str]) -> Result<(), String> {
     let output = run(env, arguments);
@@ -86,4 +86,41 @@ async fn reports_full_and_lost_storage_and_restores_a_backup() {
     restore(&[]).unwrap();
     eventually_within(PROGRAM_TIMEOUT, async || api.get("saved").await).await;
     assert!(revision(&create(&api, json!({"metadata": {"name": "last"}})).await) > revision(&newest));
+}
+
+#[tokio::test]
+#[ignore = "needs etcd and Kubernetes"]
+async fn encrypted_platform_saves_a_control_plane_with_the_users_key() {
+    embedded_only!("snapshot files test how each mode publishes its encryption");
+    let env = TestEnv::new();
+    let assets = assets();
+    let path = |name: &str| env.path().join(name).display().to_string();
+    let [platform_keys, own_keys, dir] = ["platform.keys", "own.keys", "backup"].map(path);
+    for keys in [&platform_keys, &own_keys] {
+        allot(&env, &["store", "new-key", keys]).unwrap();
+    }
+
+    let flags = ["--controlplane-runtime", "process", "--assets", &assets, "--encryption-key-file", &platform_keys];
+    let _server = Server::start_with(&env, &flags).await;
+    let plane = Plane::create(&env, "a", |_| json!({})).await;
+    let api = Api::<ConfigMap>::namespaced(plane.ready().await, "kube-system");
+    create(&api, json!({"metadata": {"name": "saved"}})).await;
+
+    let backup = |flags: &[&str]| allot(&env, &[&["cp", "backup", "a", &dir], flags].concat());
+    assert!(backup(&[]).unwrap_err().contains("the platform is encrypted"));
+    assert!(backup(&["--encryption-key-file", &platform_keys]).unwrap_err().contains("a key of the platform"));
+    backup(&["--encryption-key-file", &own_keys]).unwrap();
+    for file in std::fs::read_dir(&dir).unwrap() {
+        let content = std::fs::read(file.unwrap().path()).unwrap();
+        assert!(content.starts_with(b"allotment-encrypted 1\n"));
+    }
+
+    api.delete("saved", &DeleteParams::default()).await.unwrap();
+    let data = env.data().display().to_string();
+    let restore = |flags: &[&str]| {
+        allot(&env, &[&["cp", "restore", &dir, "--data-dir", &data, "--assets", &assets, "--force"], flags].concat())
+    };
+    assert!(restore(&[]).unwrap_err().contains("--encryption-key-file"));
+    restore(&["--encryption-key-file", &own_keys]).unwrap();
+    eventually_within(PROGRAM_TIMEOUT, async || api.get("saved").await).await;
 }
