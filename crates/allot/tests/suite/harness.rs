@@ -19,9 +19,10 @@ pub(crate) use allotment_testutil::polling::{TIMEOUT, eventually};
 use k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Namespace, ServiceAccount};
-use kube::api::{ApiResource, DynamicObject, Patch, PatchParams, PostParams};
+use k8s_openapi::api::rbac::v1::ClusterRole;
+use kube::api::{ApiResource, DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use kube::config::{AuthInfo, KubeConfigOptions, Kubeconfig};
-use kube::core::GroupVersionKind;
+use kube::core::{GroupVersionKind, Selector, SelectorExt as _};
 use kube::runtime::wait::await_condition;
 use kube::{Api, Client, Resource, ResourceExt};
 use serde::Serialize;
@@ -250,6 +251,7 @@ impl Server {
             env.shorten_lease().await;
             let server = Server::replica_as(env, command, "log", flags).await;
             server.wait_for_log(LEADER_MESSAGE).await;
+            wait_for_aggregated_roles(&client(&env.kubeconfig()).await).await;
             return server;
         }
         command.arg("up").arg("--kubeconfig").arg(env.kubeconfig()).args(flags);
@@ -322,6 +324,30 @@ impl Server {
         self.signal("INT");
         self.0.wait_for_exit().await
     }
+}
+
+/// Waits until roles such as `edit` have all of the platform's rules. An external controller manager adds them in
+/// several writes, so a user could otherwise create an object and then not read it.
+async fn wait_for_aggregated_roles(admin: &Client) {
+    let api = Api::<ClusterRole>::all(admin.clone());
+    eventually(async || {
+        let roles = api.list(&ListParams::default()).await.map_err(|error| error.to_string())?.items;
+        for role in &roles {
+            let rules = role.rules.as_deref().unwrap_or_default();
+            for source in roles.iter().filter(|source| aggregates(role, source)) {
+                if source.rules.iter().flatten().any(|rule| !rules.contains(rule)) {
+                    return Err(format!("ClusterRole {} lacks rules of {}", role.name_any(), source.name_any()));
+                }
+            }
+        }
+        Ok(())
+    })
+    .await;
+}
+
+fn aggregates(role: &ClusterRole, source: &ClusterRole) -> bool {
+    let selectors = role.aggregation_rule.iter().flat_map(|rule| rule.cluster_role_selectors.iter().flatten());
+    selectors.map(|it| Selector::try_from(it.clone()).expect("a selector")).any(|it| it.matches(source.labels()))
 }
 
 /// Sends a signal to a process that the test started, by its name without `SIG`.
