@@ -29,6 +29,8 @@ pub const DEFAULT_ROLE: &str = "admin";
 /// The roles that give access to the team's namespace, from the highest.
 const LEVELS: [&str; 4] = ["owner", "admin", "creator", "viewer"];
 const MAX_ATTEMPTS: usize = 20;
+/// The controllers normally need less than a second, and a new leader needs the time of its Lease.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// One team of a platform.
 pub struct Team<'a> {
@@ -107,6 +109,7 @@ impl Team<'_> {
             // A refused change must leave the block. Admission would warn of a block that is about to be lifted.
             let after = self.patch_quietly(&PatchParams::default(), change).await?;
             blocks::lift(self.platform, &namespace_of(&after), &subject.name).await?;
+            self.wait_until_applied(&after).await?;
             after
         } else {
             self.update(change).await?
@@ -177,9 +180,26 @@ impl Team<'_> {
         subject.kind == SubjectKind::User && blocked.contains(&subject.name)
     }
 
-    /// Merges a patch into the Project's spec.
+    /// Merges a patch into the Project's spec, and waits until its roles and its quota apply.
     pub async fn update(&self, change: impl Fn(&ProjectSpec) -> anyhow::Result<Value>) -> anyhow::Result<Project> {
-        self.patch(&PatchParams::default(), change).await
+        let project = self.patch(&PatchParams::default(), change).await?;
+        self.wait_until_applied(&project).await?;
+        Ok(project)
+    }
+
+    async fn wait_until_applied(&self, stored: &Project) -> anyhow::Result<()> {
+        let is_applied = |project: &Project| {
+            let observed = project.status.as_ref().and_then(|status| status.observed_generation);
+            if observed >= stored.metadata.generation {
+                return WaitStatus::Done;
+            }
+            WaitStatus::Pending("waiting for the platform to apply the change".to_owned())
+        };
+
+        let waited = wait::until(self.api(), self.name, APPLY_TIMEOUT, is_applied).await;
+        let context =
+            || format!("the change to team {} is stored, but may not apply yet; run `allot doctor`", self.name);
+        waited.map(drop).map_err(|failure| failure.error.context(context()))
     }
 
     async fn patch(
