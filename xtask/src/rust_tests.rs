@@ -35,6 +35,8 @@ const UNBATCHED: [&str; 3] = [END_TO_END, "allot/compat", SIMULATION];
 const TIMING_SENSITIVE: [&str; 3] = ["apiserver/connections ", "apiserver/api hostile::", "kubeload/"];
 /// Prefixes of tests that run Cargo and read the crates in its cache, some of which only their owner can read.
 const USING_CARGO_CACHE: [&str; 2] = ["xtask release::dist::", "xtask release::licenses::"];
+/// Prefixes of tests that sign in with a browser. `allot login` has only two ports for that, and the console's tests take one.
+const USING_LOGIN_PORTS: [&str; 2] = ["allot/suite login::", "allot/suite teams::issuers::"];
 /// Other tests share a process with up to this many tests of their top-level module.
 const MAX_BATCH: usize = 40;
 
@@ -223,6 +225,9 @@ fn job(tests: &[&Test], mode: Mode) -> Job {
     }
     if first.uses_cargo_cache() {
         job = job.keep_user();
+    }
+    if USING_LOGIN_PORTS.iter().any(|prefix| first.id().starts_with(prefix)) {
+        job = job.lock("login ports");
     }
     if TIMING_SENSITIVE.iter().any(|prefix| first.id().starts_with(prefix)) {
         job.weight = Weight::Core;
