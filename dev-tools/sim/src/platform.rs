@@ -6,6 +6,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use allotment_apiserver::auth::{GROUP_MASTERS, UserInfo};
+use allotment_apiserver::service::ApiService;
+use allotment_controllers::instance::read_instance;
 use allotment_controllers::providers::kind::NoPrograms;
 use allotment_controllers::{Controllers, Settings};
 use allotment_framework::{Env, Tasks};
@@ -15,10 +17,12 @@ use allotment_pki::{CertificateAuthority, KeySource as _, PrivateKey};
 use allotment_store::{HistoryLimits, Memory, Tenant};
 use allotment_syncer::VisitService;
 use allotment_testutil::rng::Rng;
-use http::StatusCode;
+use http::header::AUTHORIZATION;
 use http::request::Parts;
+use http::{Request, StatusCode};
 use kube::Client;
 use tokio_util::sync::CancellationToken;
+use tower::ServiceExt as _;
 
 use crate::bugs::{Bug, InjectedBug};
 use crate::entropy::SeededEntropy;
@@ -108,6 +112,8 @@ pub(crate) struct SimulatedPlatform {
     network: Network,
     injected: Option<Arc<InjectedBug>>,
     scenario: Scenario,
+    /// Whether the store has been replaced by a backup.
+    is_restored: bool,
     process: Option<Process>,
     hosts: Vec<Arc<SimulatedHost>>,
 }
@@ -149,6 +155,7 @@ impl SimulatedPlatform {
             network: Network::new(Rng::new(seed, stream::NETWORK)),
             injected: None,
             scenario,
+            is_restored: false,
             process: None,
             hosts,
         };
@@ -236,12 +243,21 @@ impl SimulatedPlatform {
             let disks = lifecycle::Disks { checker: self.checker.clone(), hosts, crashed: crashed.clone() };
             landscape.clusters().set_volume_contents(Arc::new(disks));
         }
-        if landscape.ensure().await.is_err() {
+        if self.prepare(&landscape).await.is_none() {
             landscape.server().stopping().cancel();
             crashed.cancel();
             return None;
         }
         Some(Process { landscape, started_at: self.now(), crashed, instances: Vec::new(), listeners: Mutex::default() })
+    }
+
+    /// Takes the steps of a server before it accepts connections. Returns `None` if a store fault prevents one.
+    async fn prepare(&self, landscape: &Landscape) -> Option<()> {
+        if self.is_restored {
+            let instance = read_instance(landscape.client()).await.ok()?;
+            landscape.clusters().suspend_restored_access(&instance);
+        }
+        landscape.ensure().await.ok()
     }
 
     /// Kills the process immediately.
@@ -309,6 +325,16 @@ impl SimulatedPlatform {
         client_of(process.landscape.server(), &Tenant::platform(), UserInfo::in_process(name, &[]))
     }
 
+    /// Returns the status with which a logical cluster responds to a token.
+    pub(crate) async fn try_token(&self, tenant: &str, token: &str) -> StatusCode {
+        let process = self.process.as_ref().expect("the process was started");
+        let request = Request::get(format!("/clusters/{tenant}/api")).header(AUTHORIZATION, format!("Bearer {token}"));
+        let request = request.body(kube::client::Body::empty()).expect("a token is a valid header");
+
+        let Ok(response) = ApiService::new(process.landscape.server().clone()).oneshot(request).await;
+        response.status()
+    }
+
     /// Returns a client for the administrator of a logical cluster. Admission treats it like any network client.
     pub(crate) fn tenant_admin(&self, tenant: &str) -> Client {
         let process = self.process.as_ref().expect("the process was started");
@@ -330,6 +356,7 @@ impl SimulatedPlatform {
     pub(crate) fn replace_store(&mut self, memory: Memory) {
         self.kill();
         self.memory = memory;
+        self.is_restored = true;
     }
 
     /// Returns whether all controllers are synced and idle.

@@ -41,6 +41,8 @@ pub enum Case {
     DeleteBeforeTakeover,
     /// A member is removed while their cluster is deleted, and the cluster is then given back.
     RemovalWhileDeleted,
+    /// A removed member's token meets a new invitation, and then a backup from before the removal.
+    RestoreAfterRemoval,
     /// The platform crashes during a snapshot with volumes, a copy and a move. It is a sample of the sweeps.
     CrashesInTransfers,
     /// The archive of a move ends early, first without an error.
@@ -79,7 +81,7 @@ pub enum Case {
 
 impl Case {
     /// All cases.
-    pub const ALL: [Case; 30] = [
+    pub const ALL: [Case; 31] = [
         Case::MoveBack,
         Case::OlderVolumeAccepted,
         Case::RestoreBeforeMove,
@@ -93,6 +95,7 @@ impl Case {
         Case::Undelete,
         Case::DeleteBeforeTakeover,
         Case::RemovalWhileDeleted,
+        Case::RestoreAfterRemoval,
         Case::CrashesInTransfers,
         Case::CutStream,
         Case::FullDisk,
@@ -179,6 +182,20 @@ impl Case {
                 Remove(DEV, Removal::FromTeam),
                 SETTLE,
                 Undelete(DEV),
+                SETTLE,
+            ],
+            Case::RestoreAfterRemoval => &[
+                Admit(DEV),
+                SETTLE,
+                ExpectMember(DEV),
+                Backup,
+                Remove(DEV, Removal::FromPlatform),
+                SETTLE,
+                Admit(DEV),
+                SETTLE,
+                Restore,
+                SETTLE,
+                Outage(1_000),
                 SETTLE,
             ],
             Case::CrashesInTransfers => &[

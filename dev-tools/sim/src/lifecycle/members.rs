@@ -33,7 +33,10 @@ impl Actors<'_> {
     }
 
     /// Makes the writes of `allot team remove` or `allot block`.
-    pub(super) async fn remove(&self, name: Name, removal: Removal) {
+    pub(super) async fn remove(&mut self, name: Name, removal: Removal) {
+        let token = self.get_member_token(name).await;
+        self.kept_tokens.extend(token);
+
         let namespace = match removal {
             Removal::FromTeam => key(name).namespace,
             Removal::FromPlatform => SYSTEM_NAMESPACE.to_owned(),

@@ -18,6 +18,7 @@ mod script;
 mod steady_state;
 mod steps;
 mod sweeps;
+mod tokens;
 mod transfers;
 mod visits;
 mod volumes;

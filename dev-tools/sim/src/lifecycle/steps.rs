@@ -18,6 +18,7 @@ use super::backup::Backup;
 use super::files::File;
 use super::history::{History, LEFT_AT};
 use super::script::{COPY, ClusterMode, Consent, DEV, Name, PLATFORM_ZONE, Quota, Step, TEAMS, ZONES};
+use super::tokens::KeptToken;
 use super::{HOSTS, LifecycleBug};
 use crate::platform::SimulatedPlatform;
 use crate::store::FAULTS;
@@ -45,6 +46,7 @@ pub(super) struct Actors<'a> {
     /// The mode of new clusters, once the script has chosen one.
     mode: Option<ClusterMode>,
     pub(super) file: Option<File>,
+    pub(super) kept_tokens: Vec<KeptToken>,
     /// The number of steps so far, which makes names unique.
     pub(super) serial: u64,
 }
@@ -59,7 +61,16 @@ impl<'a> Actors<'a> {
         for host in HOSTS {
             add_host(platform, host.config).await;
         }
-        let actors = Actors { platform, has_faults, bug, backup: None, mode: None, file: None, serial: 0 };
+        let actors = Actors {
+            platform,
+            has_faults,
+            bug,
+            backup: None,
+            mode: None,
+            file: None,
+            kept_tokens: Vec::new(),
+            serial: 0,
+        };
         actors.with_history(|history| history.disk_faults.bug = bug);
         for team in TEAMS {
             let project = json!({
@@ -205,6 +216,7 @@ impl<'a> Actors<'a> {
             sleep(part).await;
             remaining -= part;
             self.platform.ensure_running().await;
+            self.check_kept_tokens().await;
             if self.has_previews() {
                 self.check_deadlines();
             }
@@ -323,11 +335,16 @@ impl<'a> Actors<'a> {
         }
     }
 
-    async fn take_over(&self) {
+    /// Also confirms the restored access.
+    async fn take_over(&mut self) {
         if !self.with_history(|history| history.awaits_takeover) {
             return;
         }
-        let patch = json!({"data": {"takeOver": (self.platform.now().to_string())}});
+        for kept in &mut self.kept_tokens {
+            kept.has_ended = false;
+        }
+
+        let patch = json!({"data": {"takeOver": (self.platform.now().to_string()), "accessSuspended": null}});
         let path = Kind::ConfigMap.path(SYSTEM_NAMESPACE, "allot-instance");
         self.admin().send(Method::PATCH, &path, patch).await;
     }

@@ -3,13 +3,14 @@
 use allotment_sim::{Case, LifecycleBug, Script, Sweep, simulate_lifecycle};
 
 /// The cases that no end-to-end test repeats. The soak run has the others too.
-const REGULAR_CASES: [Case; 9] = [
+const REGULAR_CASES: [Case; 10] = [
     Case::RestoreBeforeMove,
     Case::CronJobBeforeTakeover,
     Case::WakeWhileStopping,
     Case::ResultDuringOutage,
     Case::DeleteBeforeTakeover,
     Case::RemovalWhileDeleted,
+    Case::RestoreAfterRemoval,
     Case::CrashesInTransfers,
     Case::DeletedClaim,
     Case::VisitAfterDeploy,
@@ -36,6 +37,12 @@ fn invariants_hold_in_the_cases() {
     for case in if is_soak() { &Case::ALL[..] } else { &REGULAR_CASES } {
         assert_eq!(violations(&case.script()), [""; 0], "{case:?}");
     }
+}
+
+#[test]
+fn unnoticed_restore_revives_an_ended_token() {
+    let outcome = simulate_lifecycle(&Case::RestoreAfterRemoval.script(), Some(LifecycleBug::RestoreUnnoticed));
+    assert!(outcome.violations.iter().any(|it| it.contains("works again")), "{:#?}", outcome.violations);
 }
 
 #[test]
