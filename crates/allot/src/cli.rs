@@ -112,7 +112,9 @@ pub(crate) use serve::{Controllers, Lifetimes, Up};
 pub(crate) use settings::Settings;
 pub(crate) use sleep::{Sleep, SleepCluster, SleepFlags, Wake};
 pub(crate) use snapshots::{CreateSnapshot, DeleteSnapshot, ExplainSnapshot, Export, ExportSnapshot, GetSnapshots};
-pub(crate) use store::{Backup, Engine, Restore, Store, StoreCheck, StoreMigrate, StoreNewKey, StoreRepair};
+pub(crate) use store::{
+    Backup, ConfirmAccess, Engine, Restore, Store, StoreCheck, StoreMigrate, StoreNewKey, StoreRepair,
+};
 pub(crate) use substitute::check_substitute_flags;
 pub(crate) use undelete::{Undelete, UndeleteCluster};
 pub(crate) use upgrades::{Upgrade, UpgradeCluster};
@@ -285,6 +287,8 @@ pub(crate) enum Command {
     Backup(Backup),
     /// Restore a backup to an empty data directory or etcd prefix
     Restore(Restore),
+    /// End the suspension of access on a restored platform
+    ConfirmAccess(ConfirmAccess),
     /// Let a restored platform replace the original on its hosts, Seeds and clusters
     #[command(after_help = "\
 Examples:

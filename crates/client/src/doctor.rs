@@ -36,6 +36,7 @@ pub async fn check(target: &Target) -> Vec<Finding> {
     let (platform, mut findings) = match connect(target).await {
         Ok(platform) => {
             let mut findings = vec![Status::Ok.of("platform", format!("{} is ready", platform.server))];
+            findings.extend(check_suspension(&platform).await);
             findings.extend(check_instance(&platform).await);
             findings.extend(check_kept_clusters(&platform).await);
             findings.extend(check_kept_volumes(&platform).await);
@@ -76,6 +77,13 @@ async fn connect(target: &Target) -> Result<PlatformClient, Finding> {
         Some(problem) => Err(failed(format!("{} is not ready: {problem}", platform.server))
             .with_fix("look for the cause in the server's log; for a local platform, run `allot logs --tail 20`")),
     }
+}
+
+async fn check_suspension(platform: &PlatformClient) -> Option<Finding> {
+    let instance = read_instance(&platform.client).await.ok()?;
+    let finding = Status::Failed.of("access", "all access is suspended, because the platform was restored");
+    let fix = "review it with `allot confirm-access --dry-run`, and then run `allot confirm-access`";
+    instance.is_access_suspended.then(|| finding.with_fix(fix))
 }
 
 /// Reports what this instance of the platform must not change. Only administrators can read the instance.

@@ -10,6 +10,10 @@ use crate::lifetimes::ACCESS_ENDED;
 use crate::metadata::annotation;
 use crate::requests::RETENTION;
 
+/// The error of every credential and request that a restore has suspended.
+pub const ACCESS_SUSPENDED: &str = "the platform was restored from a backup, so all access is suspended until an \
+    administrator has reviewed it; ask them to run `allot confirm-access`";
+
 /// One running copy of a platform. Its replicas share it, a migration keeps it, and a restore replaces it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Instance {
@@ -19,6 +23,8 @@ pub struct Instance {
     pub restored_at: Option<Timestamp>,
     /// The time of an administrator's last takeover.
     pub taken_over_at: Option<Timestamp>,
+    /// Whether the access from the backup still needs an administrator's confirmation.
+    pub is_access_suspended: bool,
 }
 
 /// The record in a target that names its holder.
@@ -50,7 +56,7 @@ pub enum NotHolder {
 impl Instance {
     /// Returns the instance that a restore creates.
     pub fn restored(id: String, now: Timestamp, takes_over: bool) -> Self {
-        Instance { id, restored_at: Some(now), taken_over_at: takes_over.then_some(now) }
+        Instance { id, restored_at: Some(now), taken_over_at: takes_over.then_some(now), is_access_suspended: true }
     }
 
     /// Returns whether something that happened at `time` can come from a backup.
@@ -176,8 +182,12 @@ mod tests {
             ("holder withdraws its takeover", None, None, Some(("own", Some(30))), Ok(Some(30))),
             ("takeover in the future", Some(20), Some(101), None, Err(Restored)),
         ] {
-            let instance =
-                Instance { id: "own".into(), restored_at: restored.map(at), taken_over_at: takeover.map(at) };
+            let instance = Instance {
+                id: "own".into(),
+                restored_at: restored.map(at),
+                taken_over_at: takeover.map(at),
+                ..Instance::default()
+            };
             let decided = decide_holder(&instance, created, current.map(record).as_ref(), now);
             assert_eq!(decided, expected.map(|time| record(("own", time))), "{case}");
         }

@@ -28,6 +28,7 @@ mod quotas;
 mod readiness;
 mod snapshots;
 mod startup;
+mod suspension;
 mod tenants;
 pub mod webhook;
 mod workloads;

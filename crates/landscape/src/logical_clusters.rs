@@ -22,6 +22,7 @@ use allotment_controllers::runtimes::logical::{LogicalRuntime, NestedLogicalRunt
 use allotment_controllers::tokens::TokenLifetimes;
 use allotment_controllers::{Controllers, ControllersBuilder, FleetOptions, Settings};
 use allotment_core::access::OBJECT_PREFIX;
+use allotment_core::instance::Instance;
 use allotment_core::placement::Strategy;
 use allotment_core::quota::TenantLimits;
 use allotment_framework::{Env, Tasks, Term};
@@ -41,6 +42,7 @@ use crate::prefixes::PrefixPolicy;
 use crate::quotas::Quotas;
 use crate::snapshots::SnapshotFiles;
 use crate::startup::Startup;
+use crate::suspension::RestoredAccess;
 use crate::tenants::{LogicalTenants, SharedTenants};
 use crate::workloads::Workloads;
 
@@ -270,6 +272,14 @@ impl LogicalClusters {
     pub fn hold_requests_until_synced(&self) {
         let has_full_index = self.shared.as_ref().map(|shared| shared.follower.has_full_index.clone());
         self.server.set_startup_caches(Startup::new(self.index.clone(), self.directory.clone(), has_full_index));
+    }
+
+    /// Suspends the credentials from before a restore, if `instance` awaits their confirmation. Call it before accepting
+    /// connections.
+    pub fn suspend_restored_access(&self, instance: &Instance) {
+        if instance.is_access_suspended {
+            self.server.set_suspension(RestoredAccess::new(instance.clone(), self.directory.clone()));
+        }
     }
 
     /// On a shared store, limits the controllers' writes to logical clusters to `term`. Call it before they start.

@@ -233,7 +233,7 @@ impl Replica {
             }
             let metrics = Metrics::new(options.rejections);
             external.authenticator().set_address_shared(is_shared_address);
-            let endpoints = Endpoints::new(options.client, metrics.clone(), stop.clone());
+            let endpoints = Endpoints::new(options.client.clone(), metrics.clone(), stop.clone());
             let webhooks = Webhooks::start(&tasks, external.clone(), socket, names.to_vec(), endpoints);
             let mut replica = Replica {
                 external,
@@ -265,6 +265,7 @@ impl Replica {
                 if let Some(instance) = restored::pending(server.clusters.server().store().as_ref()).await? {
                     server.clusters.instance().set_restored(instance);
                 }
+                restored::suspend_access(&server.clusters, &options.client).await?;
                 server.clusters.serve_shared_clusters();
                 replica.external.serve_pods(&server.clusters, &server.tasks);
                 replica.shared = Some(server);
@@ -517,6 +518,7 @@ impl Replica {
         let server = served.as_ref().or(self.shared.as_ref()).ok_or_else(not_running)?;
         self.record_safeguards(client, server).await;
         let clusters = &server.clusters;
+        restored::suspend_access(clusters, client).await?;
         let controllers = self.external.run_controllers(tasks, client, clusters);
         report_delay("the controllers' caches", controllers.synced()).await;
         if self.shared.is_some() {

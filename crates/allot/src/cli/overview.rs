@@ -34,7 +34,7 @@ const COMMON_GROUPS: [Group; 5] = [
     Group { heading: "Lifecycle", commands: "extend upgrade sleep wake move undelete export" },
     Group { heading: "Teams", commands: "login logout whoami invite team block unblock quota" },
     Group { heading: "Setup", commands: "demo doctor uninstall completion version help" },
-    Group { heading: "Platform", commands: "up down status logs top tree simulate backup restore" },
+    Group { heading: "Platform", commands: "up down status logs top tree simulate backup restore confirm-access" },
 ];
 
 /// The groups that only `allot help all` lists.

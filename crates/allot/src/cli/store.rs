@@ -1,7 +1,9 @@
-//! Arguments of `allot store`, `allot backup` and `allot restore`.
+//! Arguments of `allot store`, `allot backup`, `allot restore` and `allot confirm-access`.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
+use allotment_system::duration;
 use clap::{Args, Subcommand, ValueEnum};
 
 use super::{EncryptionFlags, EtcdFlags, Format};
@@ -53,6 +55,9 @@ pub(crate) struct StoreRepair {
     /// Mark a copy of the directory or an etcd snapshot as restored. This also advances a directory's revision
     #[arg(long)]
     pub(crate) restored: bool,
+    /// Confirm the restored access beforehand, also what was revoked after the copy was made
+    #[arg(long, requires = "restored")]
+    pub(crate) keep_access: bool,
     /// Apply the repair instead of only showing the plan
     #[arg(long)]
     pub(crate) yes: bool,
@@ -131,13 +136,17 @@ Examples:
   allot restore platform.backup --data-dir ./restored --dry-run
   allot restore platform.backup --data-dir ./restored --invalidate-access
 
-Access that was revoked after the backup comes back. The command lists it.")]
+A backup cannot know what was revoked after it was made. The restored platform therefore suspends all access until you \
+run `allot confirm-access`. Only its admin kubeconfig and the Pods of its clusters keep working.")]
 pub(crate) struct Restore {
     /// File that `allot backup` wrote
     pub(crate) file: PathBuf,
     /// Empty data directory to restore to [default: the same as for `allot up`]
     #[arg(long, value_name = "DIR", conflicts_with = "etcd_servers")]
     pub(crate) data_dir: Option<PathBuf>,
+    /// Confirm the restored access beforehand, also what was revoked after the backup
+    #[arg(long)]
+    pub(crate) keep_access: bool,
     /// Make all earlier ServiceAccount tokens and shared kubeconfigs fail
     #[arg(long)]
     pub(crate) invalidate_access: bool,
@@ -151,4 +160,24 @@ pub(crate) struct Restore {
     pub(crate) etcd: EtcdFlags,
     #[command(flatten)]
     pub(crate) encryption: EncryptionFlags,
+}
+
+/// `allot confirm-access`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  allot confirm-access --dry-run
+  allot confirm-access --strike AccessRequest/default/dev.alice --strike Member/shop/oidc:jane
+
+Before you confirm, also repeat each `allot block` and each change of a role that came after the backup.")]
+pub(crate) struct ConfirmAccess {
+    /// End this entry of the list first; repeatable
+    #[arg(long, value_name = "KIND/NAME")]
+    pub(crate) strike: Vec<String>,
+    /// Only list the access that would work again
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Time to wait until the struck entries have ended
+    #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = duration::parse)]
+    pub(crate) timeout: Duration,
 }

@@ -222,6 +222,7 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
         Command::Store(Store::Migrate(arguments)) => Box::pin(store::migrate::run(arguments)),
         Command::Store(Store::NewKey(arguments)) => Box::pin(async move { store::new_key::run(&arguments) }),
         Command::Backup(arguments) => Box::pin(store::backup::run(target, arguments)),
+        Command::ConfirmAccess(arguments) => Box::pin(store::confirm_access::run(target, arguments)),
         Command::TakeOver => Box::pin(store::take_over::run(target)),
         Command::Restore(arguments) => Box::pin(store::restore::run(arguments)),
         Command::Assets(AssetsCommand::Install(arguments)) => Box::pin(assets::install(target, arguments)),

@@ -2,8 +2,10 @@
 
 mod access;
 pub(super) mod backup;
+pub(super) mod confirm_access;
 mod deadlines;
 mod directories;
+mod invalidation;
 pub(super) mod migrate;
 mod missing_volumes;
 pub(super) mod new_key;
@@ -12,6 +14,8 @@ pub(super) mod take_over;
 
 use std::path::PathBuf;
 
+use allotment_core::instance::Instance;
+use allotment_server::env::system_env;
 use allotment_server::store_errors::offline_store_failure;
 use allotment_server::transfer::{DirectoryLocation, EtcdLocation, Location, Side};
 use allotment_store::{DamagedTail, Keyring, Repair, Report};
@@ -23,10 +27,6 @@ use serde_json::json;
 
 use crate::cli::{EncryptionFlags, EtcdFlags, Format, StoreCheck, StoreRepair};
 use crate::output::{self, note};
-
-const RETURNING_ACCESS_WARNING: &str = "\
-warning: access that was revoked after this copy was made comes back, and its unexpired tokens work again; review \
-`kubectl get accessrequests,accesspolicies -A`, or use `allot backup` and `allot restore --invalidate-access`";
 
 const LAST_WRITE_DAMAGED: &str = "Only the last write is damaged";
 
@@ -82,7 +82,6 @@ pub(crate) async fn repair(arguments: StoreRepair) -> Outcome {
                 "a store in etcd can only be marked as restored; pass --restored --yes",
             ));
         }
-        note(RETURNING_ACCESS_WARNING);
         return mark_restored(arguments).await;
     }
     let (dir, keyring) = store_dir(arguments.data_dir.clone(), &arguments.encryption)?;
@@ -95,9 +94,6 @@ pub(crate) async fn repair(arguments: StoreRepair) -> Outcome {
             true => format!("{LAST_WRITE_DAMAGED}. A repair cannot recover it, and the server starts without one."),
             false => "No damage found. There is nothing to repair.".to_owned(),
         });
-    }
-    if arguments.restored {
-        note(RETURNING_ACCESS_WARNING);
     }
     if !arguments.yes {
         output::data(&describe_repair(&planned, false))?;
@@ -113,9 +109,21 @@ pub(crate) async fn repair(arguments: StoreRepair) -> Outcome {
 
 async fn mark_restored(arguments: StoreRepair) -> Outcome {
     let mut store = location(arguments.data_dir, &arguments.etcd, &arguments.encryption, Side::Source).await?;
-    let marked = store.mark_restored().await;
+    let instance = Instance { is_access_suspended: !arguments.keep_access, ..new_instance(false) };
+    let marked = store.mark_restored(&instance).await;
     store.close().await;
-    marked.map(|()| note(take_over::HINT))
+    marked?;
+
+    note(take_over::HINT);
+    if instance.is_access_suspended {
+        note(access::SUSPENSION_HINT);
+    }
+    Ok(())
+}
+
+fn new_instance(takes_over: bool) -> Instance {
+    let env = system_env();
+    Instance::restored(env.entropy.uid(), env.now(), takes_over)
 }
 
 /// Describes a planned or completed repair.

@@ -135,7 +135,7 @@ pub(crate) async fn encrypted_etcd_prefix_opens(fixture: Fixture) {
 }
 
 async fn assert_restores(fixture: Fixture, backup: &str, content: Content) {
-    fixture.assert_runs(&format!("restore {backup} --take-over --data-dir restored{}", content.key_flag));
+    fixture.assert_runs(&format!("restore {backup} --take-over --keep-access --data-dir restored{}", content.key_flag));
     assert_serves(fixture, "--data-dir restored", content).await;
 }
 

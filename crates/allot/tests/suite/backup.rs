@@ -1,6 +1,7 @@
 //! Encryption at rest, `allot backup`, `allot restore` and `allot store migrate`.
 
 pub(crate) mod external;
+mod suspension;
 pub(crate) mod takeover;
 mod volumes;
 
@@ -125,11 +126,11 @@ async fn encrypts_an_existing_directory_and_rotates_the_key() {
     }
     assert!(content(&env.data()) == before, "a wrong key changed the directory");
     check(&env, "store check --data-dir data --encryption-key-file data/kubeconfig", 64, "outside the data directory");
-    check(&env, "store repair --restored --data-dir data --encryption-key-file keys", 1, "tokens work again");
+    check(&env, "store repair --restored --data-dir data --encryption-key-file keys", 1, "nothing was changed");
 
     std::fs::remove_dir_all(env.data()).expect("the directory exists");
     check(&env, "restore backups/live --data-dir data --encryption-key-file keys", 1, "add that key");
-    check(&env, "restore backups/live --data-dir data --encryption-key-file old", 0, "Restored");
+    check(&env, "restore backups/live --data-dir data --encryption-key-file old --keep-access", 0, "Restored");
     assert!(!reveals_secrets(&env.data()));
     let old = env.path().join("old");
     let _server = Server::start_with(&env, &["--encryption-key-file", old.to_str().expect("UTF-8")]).await;
@@ -172,7 +173,7 @@ async fn restore_lists_and_invalidates_returning_access() {
     let piped = piped.current_dir(env.path()).env("HOME", env.path()).output().expect("sh runs");
     assert!(piped.status.success() && !env.data().exists(), "{piped:?}");
 
-    let listed = check(&env, "restore saved --data-dir data", 0, "work again");
+    let listed = check(&env, "restore saved --data-dir data --keep-access", 0, "as soon as the server starts");
     assert!(listed.contains("default/dev.alice") && listed.contains("allot-share-"), "{listed}");
     let server = Server::start(&env).await;
     assert!(workload.verify().await > 1_000_000_000);
@@ -180,7 +181,7 @@ async fn restore_lists_and_invalidates_returning_access() {
     server.interrupt().await;
     std::fs::remove_dir_all(env.data()).expect("the directory exists");
 
-    check(&env, "restore saved --data-dir data --invalidate-access", 0, "no longer work");
+    check(&env, "restore saved --data-dir data --invalidate-access --keep-access", 0, "no longer work");
     let _server = Server::start(&env).await;
     workload.verify_new_token(&env).await;
     shared_plugin(1, "was revoked");
@@ -395,6 +396,8 @@ async fn migrates_to_etcd_and_back_and_restores_to_etcd() {
     let elsewhere = format!("{on_etcd} --etcd-prefix=/restored");
     check(&env, &format!("restore direct {elsewhere}"), 0, "default/dev");
     let mut server = start(&elsewhere).await;
+    assert_eq!(code(workload.read().await), 403);
+    check(&env, "confirm-access", 0, "default/dev");
     assert!(workload.verify().await > versions[1] + 1_000_000_000);
     for name in ["early", "late"] {
         copy(name).verify().await;

@@ -117,6 +117,8 @@ string_enums! {
         NamespaceNotFound,
         /// Pending: the provider has not supplied admin access to the Cluster. The platform retries.
         NoAdminAccess,
+        /// Pending: the platform was restored from a backup. An administrator must run `allot confirm-access`.
+        AccessSuspended,
         /// Pending: the API server of the shared Cluster does not enforce the name prefix policy. The platform retries.
         PrefixNotEnforced,
         /// Pending: the name prefix policy of the shared Cluster has reached its limit of identities, in total or for
@@ -290,6 +292,7 @@ impl AccessReason {
             | AccessReason::ClusterLost
             | AccessReason::NamespaceNotFound
             | AccessReason::NoAdminAccess
+            | AccessReason::AccessSuspended
             | AccessReason::TokenRejected
             | AccessReason::PrefixNotEnforced
             | AccessReason::PrefixTableFull

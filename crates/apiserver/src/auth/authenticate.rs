@@ -18,7 +18,7 @@ use jiff::Timestamp;
 use super::openid::in_cluster_url;
 use super::origin::{self, LONG_LIVED, ORIGIN, PresentedToken};
 use super::stored_object::StoredObject;
-use super::user::{EXTRA_ORIGIN, GROUP_AUTHENTICATED};
+use super::user::{EXTRA_ORIGIN, GROUP_AUTHENTICATED, GROUP_MASTERS};
 use super::{PeerCertificates, ServiceAccountIssuer, UserInfo, oidc};
 use crate::server::{ApiServer, TenantState};
 use crate::service::FromPod;
@@ -46,6 +46,8 @@ pub(super) enum TokenRejection {
     Unknown,
     /// The token is a service account token or an ID token but is not valid.
     Invalid(String),
+    /// The token is valid, but suspended.
+    Suspended(ApiError),
     /// A store lookup failed.
     Failed(ApiError),
 }
@@ -56,9 +58,18 @@ impl TokenRejection {
         match self {
             TokenRejection::Unknown => "invalid bearer token".to_owned(),
             TokenRejection::Invalid(message) => format!("[invalid bearer token, {message}]"),
-            TokenRejection::Failed(error) => error.message.clone(),
+            TokenRejection::Suspended(error) | TokenRejection::Failed(error) => error.message.clone(),
         }
     }
+}
+
+/// The way in which a token has reached the server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum TokenChannel {
+    Listener,
+    PodListener,
+    /// In a TokenReview.
+    Review,
 }
 
 /// The result of authenticating a valid token.
@@ -131,14 +142,21 @@ pub(crate) async fn authenticate(
 ) -> Result<Option<Arc<UserInfo>>, ApiError> {
     let certificates = parts.extensions.get::<PeerCertificates>();
     if let Some(user) = certificates.and_then(|chain| authenticate_certificate(server, tenant, chain)) {
+        let is_administrator = tenant.tenant.is_platform() && user.is_in(GROUP_MASTERS);
+        if !is_administrator {
+            server.check_suspension().await?;
+        }
         return Ok(Some(user));
     }
     if let Some(token) = bearer_token(parts) {
         let audiences = tenant.access.service_account_issuer().map(|issuer| issuer.api_audiences());
-        let is_from_pod = parts.extensions.get::<FromPod>().is_some();
-        return match authenticate_token(server, tenant, token, &audiences.unwrap_or_default(), is_from_pod).await {
+        let channel = match parts.extensions.get::<FromPod>() {
+            Some(FromPod) => TokenChannel::PodListener,
+            None => TokenChannel::Listener,
+        };
+        return match authenticate_token(server, tenant, token, &audiences.unwrap_or_default(), channel).await {
             Ok(authenticated) => Ok(Some(Arc::new(authenticated.user))),
-            Err(TokenRejection::Failed(error)) => Err(error),
+            Err(TokenRejection::Suspended(error) | TokenRejection::Failed(error)) => Err(error),
             Err(rejection) => {
                 tracing::debug!(tenant = tenant.tenant.as_str(), ?rejection, "rejected a bearer token");
                 Err(ApiError::unauthorized())
@@ -259,16 +277,20 @@ pub(super) async fn authenticate_token(
     tenant: &TenantState,
     token: &str,
     audiences: &[String],
-    is_from_pod: bool,
+    channel: TokenChannel,
 ) -> Result<AuthenticatedToken, TokenRejection> {
     if let Some(user) = tenant.access.static_token(token) {
         return Ok(AuthenticatedToken { user: user.clone(), audiences: audiences.to_vec() });
     }
-    match authenticate_service_account(server, tenant, token, audiences, is_from_pod).await {
-        // Boxed, so that the futures of other requests stay small.
-        Err(TokenRejection::Unknown) => Box::pin(oidc::authenticate(server, tenant, token, audiences)).await,
-        result => result,
+    match authenticate_service_account(server, tenant, token, audiences, channel).await {
+        Err(TokenRejection::Unknown) => {}
+        result => return result,
     }
+
+    // Boxed, so that the futures of other requests stay small.
+    let authenticated = Box::pin(oidc::authenticate(server, tenant, token, audiences)).await?;
+    server.check_suspension().await.map_err(TokenRejection::Suspended)?;
+    Ok(authenticated)
 }
 
 async fn authenticate_service_account(
@@ -276,7 +298,7 @@ async fn authenticate_service_account(
     tenant: &TenantState,
     token: &str,
     audiences: &[String],
-    is_from_pod: bool,
+    channel: TokenChannel,
 ) -> Result<AuthenticatedToken, TokenRejection> {
     let issuer = tenant.access.service_account_issuer().ok_or(TokenRejection::Unknown)?;
     let VerifiedClaims { mut claims, origin: claimed, is_long_lived, person } =
@@ -302,9 +324,12 @@ async fn authenticate_service_account(
         person: person.as_ref(),
         account: &account,
         secret: secret.as_ref(),
-        is_from_pod,
+        is_from_pod: channel == TokenChannel::PodListener,
     };
     let origin = origin::of_token(server, tenant, presented).await?;
+    if server.suspension().is_some_and(|suspension| !suspension.spares(&claims.kubernetes, &account, channel)) {
+        server.check_suspension().await.map_err(TokenRejection::Suspended)?;
+    }
     if claims.kubernetes.node.is_none() && server.pod_host(&tenant.tenant).is_some() {
         claims.kubernetes.node = Box::pin(node_of_pod(server, tenant, &claims)).await?;
     }

@@ -19,6 +19,7 @@ mod rbac;
 mod restrictions;
 mod reviews;
 mod stored_object;
+mod suspension;
 mod token;
 mod user;
 mod watch_guard;
@@ -41,6 +42,8 @@ pub(crate) use rbac::{Aggregation, SharedTables, check_escalation, run_aggregati
 pub use restrictions::{RestrictedTarget, Restriction, Restrictions};
 pub use reviews::{LocalSubjectAccessReview, SelfSubjectAccessReview, SelfSubjectReview, SelfSubjectRulesReview};
 pub use reviews::{SubjectAccessReview, TokenReview};
+pub(crate) use suspension::EnforcedSuspension;
+pub use suspension::Suspension;
 pub(crate) use token::mint_secret_token;
 pub use token::{MintedToken, TokenRequest, TokenSpec, mint_personal_token, mint_service_account_token};
 pub(crate) use user::USER_ANONYMOUS;

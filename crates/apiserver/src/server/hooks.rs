@@ -7,7 +7,7 @@ use allotment_store::Tenant;
 use super::{ApiServer, TenantState};
 use crate::audit::AuditLog;
 use crate::auth::origin::ManagedAccounts;
-use crate::auth::{OidcAuthenticator, Restrictions};
+use crate::auth::{EnforcedSuspension, OidcAuthenticator, Restrictions, Suspension};
 
 type TenantNames = Box<dyn Fn(&Tenant) -> Option<String> + Send + Sync>;
 
@@ -20,6 +20,7 @@ pub(super) struct Hooks {
     routes: OnceLock<Box<dyn crate::service::Routes>>,
     stream_routes: OnceLock<Box<dyn crate::service::StreamRoutes>>,
     restrictions: OnceLock<Box<dyn Restrictions>>,
+    suspension: OnceLock<EnforcedSuspension>,
     startup_caches: OnceLock<Box<dyn crate::service::StartupCaches>>,
 }
 
@@ -81,6 +82,16 @@ impl ApiServer {
             return None;
         }
         self.shared.hooks.restrictions.get().map(Box::as_ref)
+    }
+
+    /// Suspends the credentials of all tenants until `suspension` ends. Only the first call has an effect.
+    pub fn set_suspension(&self, suspension: impl Suspension) {
+        self.shared.hooks.suspension.get_or_init(|| EnforcedSuspension::new(suspension));
+    }
+
+    /// Returns the suspension, unless it is known to have ended.
+    pub(crate) fn suspension(&self) -> Option<&EnforcedSuspension> {
+        self.shared.hooks.suspension.get().filter(|suspension| !suspension.has_ended())
     }
 
     /// Makes requests wait until `caches` have synced, if their checks need them. Only the first call has an effect.

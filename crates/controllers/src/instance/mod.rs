@@ -10,4 +10,4 @@ mod record;
 
 pub use current::CurrentInstance;
 pub use fence::{Fence, FenceError, RecordKind};
-pub use record::{parse_instance, read_instance, render_instance, replace_instance, take_over};
+pub use record::{confirm_access, parse_instance, read_instance, render_instance, replace_instance, take_over};

@@ -13,13 +13,14 @@ const NAME: &str = "allot-instance";
 const ID: &str = "id";
 const RESTORED_AT: &str = "restoredAt";
 const TAKE_OVER: &str = "takeOver";
+const ACCESS_SUSPENDED: &str = "accessSuspended";
 
 /// Reads the instance. Without a record, the platform was never restored.
 pub async fn read_instance(platform: &Client) -> kube::Result<Instance> {
     Ok(with_timeout(config_maps(platform).get_opt(NAME)).await?.as_ref().map(parse_instance).unwrap_or_default())
 }
 
-/// Records a restored instance. Repeating the call keeps a takeover that was requested in between.
+/// Records a restored instance. Repeating the call keeps a takeover or a confirmation that came in between.
 pub async fn replace_instance(platform: &Client, instance: &Instance) -> kube::Result<()> {
     if create_instance(platform, instance).await?.id == instance.id {
         return Ok(());
@@ -30,6 +31,11 @@ pub async fn replace_instance(platform: &Client, instance: &Instance) -> kube::R
 /// Requests a takeover of all targets. Fails with 404 if the platform was never restored and has used no target.
 pub async fn take_over(platform: &Client, now: Timestamp) -> kube::Result<()> {
     patch(platform, json!({TAKE_OVER: now.to_string()})).await
+}
+
+/// Ends the suspension of access that a restore has begun.
+pub async fn confirm_access(platform: &Client) -> kube::Result<()> {
+    patch(platform, json!({ACCESS_SUSPENDED: null})).await
 }
 
 /// Returns the ConfigMap of an instance.
@@ -46,6 +52,7 @@ pub fn parse_instance(map: &ConfigMap) -> Instance {
         id: field(ID).cloned().or_else(|| map.uid()).unwrap_or_default(),
         restored_at: field(RESTORED_AT).map(|time| time.parse().unwrap_or(Timestamp::MAX)),
         taken_over_at: field(TAKE_OVER).and_then(|time| time.parse().ok()),
+        is_access_suspended: field(ACCESS_SUSPENDED).is_some_and(|value| value != "false"),
     }
 }
 
@@ -59,9 +66,10 @@ pub(super) async fn create_instance(platform: &Client, instance: &Instance) -> k
     Ok(parse_instance(&stored))
 }
 
-fn fields(instance: &Instance) -> [(&'static str, Option<String>); 3] {
+fn fields(instance: &Instance) -> [(&'static str, Option<String>); 4] {
     let [restored, taken_over] = [instance.restored_at, instance.taken_over_at].map(|time| Some(time?.to_string()));
-    [(ID, Some(instance.id.clone())), (RESTORED_AT, restored), (TAKE_OVER, taken_over)]
+    let suspended = instance.is_access_suspended.then(|| true.to_string());
+    [(ID, Some(instance.id.clone())), (RESTORED_AT, restored), (TAKE_OVER, taken_over), (ACCESS_SUSPENDED, suspended)]
 }
 
 async fn patch(platform: &Client, data: Value) -> kube::Result<()> {

@@ -109,30 +109,58 @@ pub(crate) fn register(
     Some(providers)
 }
 
-/// Makes the controllers wait until the index has the time of the last restore, and then follows a pending takeover.
+/// Makes the controllers wait until the index has the time of the last restore. Then follows the instance until its
+/// takeover and its access are confirmed.
 fn register_restore_time(registry: &mut Registry, cache: &Arc<RequestsCache>) {
-    let (client, cache, mark_read) = (registry.client.clone(), cache.clone(), cache.barrier.add_watch());
+    let client = registry.client.clone();
+    let cache = cache.clone();
+    let mark_read = cache.barrier.add_watch();
     let env = registry.env.clone();
+    // A standby has no clock, and deletes nothing.
+    let now = move || env.as_ref().map_or(Timestamp::MAX, Env::now);
+
     registry.task(async move {
-        let mut instance = read_instance_with_retries(&client).await;
-        // A standby has no clock, and deletes nothing.
-        let now = || env.as_ref().map_or(Timestamp::MAX, Env::now);
-        let is_pending = |instance: &Instance| instance.awaits_takeover(Timestamp::MIN, now());
-        let done = |instance: &Instance| instance.taken_over_at.map(Takeover::Done);
-        let was_pending = is_pending(&instance);
+        let instance = read_instance_with_retries(&client).await;
+        let mut takeover = takeover_of(&instance, now());
+        let mut is_suspended = instance.is_access_suspended;
         cache.write().index.set_restored_at(instance.restored_at);
-        cache.write().index.set_takeover(if was_pending { Some(Takeover::Pending) } else { done(&instance) });
+        cache.write().index.set_takeover(takeover);
+        cache.write().index.set_access_suspended(is_suspended);
         mark_read();
-        if !was_pending {
-            return;
-        }
-        while is_pending(&instance) {
+
+        while takeover == Some(Takeover::Pending) || is_suspended {
             tokio::time::sleep(INSTANCE_RETRY_INTERVAL).await;
-            instance = read_instance_with_retries(&client).await;
+            let instance = read_instance_with_retries(&client).await;
+
+            let current = takeover_of(&instance, now());
+            if takeover == Some(Takeover::Pending) && current != takeover {
+                takeover = current;
+                cache.write().index.set_takeover(takeover);
+                cache.read().clusters.iter().for_each(|(key, _)| cache.queues.clusters.add(key.clone()));
+            }
+            if is_suspended && !instance.is_access_suspended {
+                is_suspended = false;
+                resume_access(&cache);
+            }
         }
-        cache.write().index.set_takeover(done(&instance));
-        cache.read().clusters.iter().for_each(|(key, _)| cache.queues.clusters.add(key.clone()));
     });
+}
+
+fn takeover_of(instance: &Instance, now: Timestamp) -> Option<Takeover> {
+    if instance.awaits_takeover(Timestamp::MIN, now) {
+        return Some(Takeover::Pending);
+    }
+    instance.taken_over_at.map(Takeover::Done)
+}
+
+/// Checks the cluster of each AccessRequest again, because the last check may have found a grant that had to wait.
+fn resume_access(cache: &RequestsCache) {
+    cache.write().index.set_access_suspended(false);
+
+    let keys: Vec<_> = cache.read().access.iter().map(|(key, _)| key.clone()).collect();
+    for key in keys {
+        cache.mark_drift_of(key);
+    }
 }
 
 async fn read_instance_with_retries(client: &kube::Client) -> Instance {

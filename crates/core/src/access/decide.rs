@@ -21,7 +21,7 @@ use super::remote_objects::{Changes, Subject};
 use super::renewal::renew_after;
 use super::revocation::{delete_secret, finish_deletion, refuse, refuse_platform_access, revoke};
 use super::status::{self, Outcome};
-use super::{delegated, holders, remote_objects, secret_reader};
+use super::{delegated, holders, remote_objects, secret_reader, suspension};
 use crate::metadata::{annotate, apply_metadata_with_labels, has_finalizer, whole_seconds};
 use crate::providers::one_line;
 use crate::requests::RequestIndex;
@@ -58,7 +58,8 @@ pub fn decide_access(index: &RequestIndex, observed: &AccessObserved<'_>) -> Acc
     if let Some(plan) = secret_reader::decide(index, observed) {
         return plan;
     }
-    match &allowed.method {
+
+    let plan = match &allowed.method {
         AccessMethod::Token => decide_platform_access(observed, &allowed, uid, Some(Subject::ServiceAccount)),
         AccessMethod::Personal(subject) => {
             decide_platform_access(observed, &allowed, uid, Some(Subject::Personal(subject)))
@@ -66,7 +67,8 @@ pub fn decide_access(index: &RequestIndex, observed: &AccessObserved<'_>) -> Acc
         AccessMethod::Oidc(user) => decide_platform_access(observed, &allowed, uid, Some(Subject::User(user))),
         AccessMethod::ExistingOidc => decide_platform_access(observed, &allowed, uid, None),
         AccessMethod::Provider(provider) => delegated::fulfil(index, observed, &allowed, provider),
-    }
+    };
+    suspension::withhold_grants(index, observed, plan)
 }
 
 /// Returns the next step for an AccessRequest that bypassed admission, and whose creator is therefore unknown.

@@ -37,6 +37,7 @@ mod shared_files;
 mod sign_ins;
 pub mod standby;
 mod status;
+mod suspension;
 
 pub use authorize::exceeded_ceiling;
 pub(crate) use authorize::{bound_cluster, withholding_full_access};

@@ -142,6 +142,7 @@ pub struct RequestIndex {
     pub(super) copies: CopyInputs,
     pub(super) restored_at: Option<Timestamp>,
     pub(super) takeover: Option<super::Takeover>,
+    pub(crate) is_access_suspended: bool,
     pub(crate) provisioning_deadline_secs: i64,
 }
 
@@ -192,6 +193,7 @@ impl RequestIndex {
             copies: CopyInputs::default(),
             restored_at: None,
             takeover: None,
+            is_access_suspended: false,
             provisioning_deadline_secs: seconds,
         }
     }

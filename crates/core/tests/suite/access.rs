@@ -11,6 +11,7 @@ mod prefix_ownership;
 mod renewal;
 mod role_refs;
 mod standby;
+mod suspension;
 
 use allotment_api::reasons::AccessReason;
 use allotment_core::access::prefix_policy::table;

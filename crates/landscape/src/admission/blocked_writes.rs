@@ -4,10 +4,9 @@
 use std::sync::Arc;
 
 use allotment_admission::Denial;
-use allotment_api::catalog;
-use allotment_api::names::{GROUP, SYSTEM_NAMESPACE};
+use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::requests::UserBlock;
-use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
+use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_core::access::people::describe_block;
 use allotment_fields::Fields as _;
@@ -17,7 +16,7 @@ use kube::{Api, ResourceExt as _};
 
 use super::context::{Context, caller, denial_error};
 use super::lookup::{LookupError, failed, with_timeout};
-use super::request_limits::has_cluster_wide;
+use super::request_limits::can_write_everywhere;
 use crate::blocks::{PROJECTS, can_be_blocked};
 
 #[derive(Debug)]
@@ -26,8 +25,7 @@ pub(crate) struct BlockedWrites(pub(crate) Arc<Context>);
 #[async_impl]
 impl InProcessAdmission for BlockedWrites {
     fn covers(&self, group: &str, _resource: &str, _namespace: &str) -> bool {
-        let is_external = self.0.store.is_none();
-        is_external && (group.ends_with(GROUP) || group == catalog::GROUP)
+        self.0.is_external_platform_group(group)
     }
 
     async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
@@ -40,15 +38,9 @@ impl InProcessAdmission for BlockedWrites {
             _ => request.namespace,
         };
         let Some(blocked_in) = with_timeout(self.find_block(namespace, user)).await? else { return Ok(Vec::new()) };
-        let verb = match request.operation {
-            AdmissionOperation::Create => "create",
-            AdmissionOperation::Delete => "delete",
-            AdmissionOperation::Update | AdmissionOperation::Connect => "update",
-        };
+
         // A team's owner must not be able to lock out an operator.
-        if blocked_in != SYSTEM_NAMESPACE
-            && has_cluster_wide(&self.0, request, verb, request.group, request.resource).await?
-        {
+        if blocked_in != SYSTEM_NAMESPACE && can_write_everywhere(&self.0, request).await? {
             return Ok(Vec::new());
         }
         Err(denial_error(Denial::Forbidden(describe_block(&blocked_in, user)), request))

@@ -6,6 +6,8 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use allotment_admission::{Caller, Config, Denial, Operation, Write};
+use allotment_api::catalog;
+use allotment_api::names::GROUP;
 use allotment_api::requests::Cluster;
 use allotment_apiserver::auth::UserInfo;
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest};
@@ -109,6 +111,12 @@ impl Context {
 
     pub(super) fn client(&self) -> Option<&Client> {
         self.client.get()
+    }
+
+    /// Returns whether `group` has kinds of the platform, and an external API server serves them.
+    pub(super) fn is_external_platform_group(&self, group: &str) -> bool {
+        let is_external = self.store.is_none();
+        is_external && (group.ends_with(GROUP) || group == catalog::GROUP)
     }
 
     /// Converts a request to the input of the pure rules. Returns `None` for CONNECT.

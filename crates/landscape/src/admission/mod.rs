@@ -44,6 +44,7 @@ pub(crate) mod signatures;
 pub(crate) mod signer;
 pub(crate) mod sleep;
 pub(crate) mod snapshots;
+pub(crate) mod suspended_writes;
 pub(crate) mod team_creation;
 pub(crate) mod team_requests;
 pub(crate) mod tenancy;

@@ -194,6 +194,19 @@ pub(super) async fn has_cluster_wide(
     }
 }
 
+/// Returns whether the caller could make this write in every namespace.
+pub(super) async fn can_write_everywhere(
+    context: &Context,
+    request: &AdmissionRequest<'_>,
+) -> Result<bool, LookupError> {
+    let verb = match request.operation {
+        AdmissionOperation::Create => "create",
+        AdmissionOperation::Delete => "delete",
+        AdmissionOperation::Update | AdmissionOperation::Connect => "update",
+    };
+    has_cluster_wide(context, request, verb, request.group, request.resource).await
+}
+
 /// Returns an object's name. The request has none for `generateName` and for the deletion of a collection.
 pub(super) fn name_of(object: &Value) -> &str {
     object.text("metadata.name")

@@ -27,6 +27,7 @@ use crate::admission::requests::RequestsAdmission;
 use crate::admission::secret_formats::SecretFormats;
 use crate::admission::sleep::Sleep;
 use crate::admission::snapshots::SnapshotAdmission;
+use crate::admission::suspended_writes::SuspendedWrites;
 use crate::admission::team_requests::TeamRequests;
 use crate::admission::undeletes::Undeletes;
 use crate::admission::upgrades::Upgrades;
@@ -61,6 +62,7 @@ pub(crate) const AREA: Area = Area {
         let snapshots = Box::new(SnapshotAdmission(context.clone()));
         let offers = Box::new(Offers(context.clone()));
         Box::new(Chain::new(vec![
+            Box::new(SuspendedWrites(context.clone())),
             Box::new(BlockedWrites(context.clone())),
             Box::new(OwnClusters(context.clone())),
             Box::new(Undeletes(context.clone())),

@@ -57,6 +57,11 @@ impl Routes for Logins {
         if request.method.as_str() == "GET" && request.path == login::INFO_PATH {
             return Ok(json!(self.info).to_string());
         }
+        // A logout only ends access.
+        if request.path != login::REVOKE_PATH {
+            request.server.check_suspension().await?;
+        }
+
         let work = self.failures.limit(request.peer, Box::pin(self.route(&request)));
         let Ok(result) = tokio::time::timeout(REQUEST_TIMEOUT, work).await else {
             return Err(ApiError::unavailable("the platform is busy; retry"));

@@ -205,6 +205,7 @@ impl PlatformServer {
         usage.check_record(&landscape, &dir).await?;
         let server = landscape.server().clone();
         transfer::restored::publish(server.store().as_ref(), landscape.client()).await?;
+        transfer::restored::suspend_access(landscape.clusters(), landscape.client()).await?;
         server.start_event_expiry();
         let listen = (!uses_etcd).then_some(address);
         let advertised = public_url.clone();

@@ -9,6 +9,7 @@ use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::path::Path;
 
+use allotment_core::instance::Instance;
 use allotment_store::{
     Embedded, OpenError, Options, Records, Revision, Store as _, TransferError, read_directory, write_directory,
 };
@@ -191,8 +192,8 @@ impl Location for DirectoryLocation {
         move_aside().map_err(|error| unusable("write", root, &error))
     }
 
-    async fn mark_restored(&mut self) -> Result<(), Failure> {
-        let marked = restored::mark(self.open().await?).await;
+    async fn mark_restored(&mut self, instance: &Instance) -> Result<(), Failure> {
+        let marked = restored::mark(self.open().await?, instance).await;
         Ok(marked.with_context(|| cannot_write(self))?)
     }
 

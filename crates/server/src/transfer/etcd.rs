@@ -8,6 +8,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use allotment_core::instance::Instance;
 use allotment_machinery::json;
 use allotment_machinery::object::Encoded;
 use allotment_store::{Etcd, EtcdOptions, Expect, Key, LockGuard, LockMode, Resource, Store, Template, Tenant, Write};
@@ -174,9 +175,9 @@ impl Location for EtcdLocation {
         Ok(self.set_marker(marker).await.with_context(|| cannot_write(self))?)
     }
 
-    async fn mark_restored(&mut self) -> Result<(), Failure> {
+    async fn mark_restored(&mut self, instance: &Instance) -> Result<(), Failure> {
         self.exclude_others().await?;
-        Ok(restored::mark(&self.store).await.with_context(|| cannot_write(self))?)
+        Ok(restored::mark(&self.store, instance).await.with_context(|| cannot_write(self))?)
     }
 
     async fn close(&mut self) {

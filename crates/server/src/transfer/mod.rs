@@ -13,6 +13,7 @@ use std::fs::File;
 use std::io::{Seek as _, Write};
 use std::sync::Arc;
 
+use allotment_core::instance::Instance;
 use allotment_machinery::object::Encoded;
 use allotment_store::{Entry, Export, Key, Keyring, Records, Revision, Summary, Tenant};
 use allotment_system::data_dir::marker::Marker;
@@ -73,7 +74,7 @@ pub trait Location: fmt::Display {
     async fn retire(&mut self, marker: &Marker) -> Result<(), Failure>;
 
     /// Makes data that another program has restored a new instance of its platform. Fails if a server is running.
-    async fn mark_restored(&mut self) -> Result<(), Failure>;
+    async fn mark_restored(&mut self, instance: &Instance) -> Result<(), Failure>;
 
     /// Releases the location's locks.
     async fn close(&mut self);
@@ -104,8 +105,8 @@ impl PlatformData {
     }
 
     /// Makes the data of a backup a new instance of its platform.
-    pub fn into_new_instance(self, takes_over: bool) -> anyhow::Result<Self> {
-        let (key, body) = restored::new_instance(takes_over)?;
+    pub fn into_new_instance(self, instance: &Instance) -> anyhow::Result<Self> {
+        let (key, body) = restored::render_pending(instance)?;
         Ok(PlatformData { objects: self.objects.with_tenant(key, body), ..self })
     }
 

@@ -5,8 +5,9 @@
 
 use std::sync::Arc;
 
-use allotment_controllers::instance::{parse_instance, render_instance, replace_instance};
-use allotment_core::instance::Instance;
+use allotment_controllers::instance::{parse_instance, read_instance, render_instance, replace_instance};
+use allotment_core::instance::{ACCESS_SUSPENDED, Instance};
+use allotment_landscape::LogicalClusters;
 use allotment_machinery::json::{self, Value};
 use allotment_machinery::object::Encoded;
 use allotment_store::{Expect, Key, Resource, Store, Template, Tenant, Write};
@@ -29,6 +30,20 @@ pub(crate) async fn publish(store: &dyn Store, platform: &Client) -> Result<()> 
     Ok(())
 }
 
+/// Makes a server enforce the suspension that a restore has begun, if there is one. Call it before accepting connections.
+pub(crate) async fn suspend_access(clusters: &LogicalClusters, platform: &Client) -> Result<()> {
+    let instance = match pending(clusters.server().store().as_ref()).await? {
+        Some(instance) => instance,
+        None => read_instance(platform).await.context("cannot check whether the platform was restored")?,
+    };
+    if instance.is_access_suspended {
+        warn!("{ACCESS_SUSPENDED}");
+    }
+
+    clusters.suspend_restored_access(&instance);
+    Ok(())
+}
+
 /// Returns the instance that no server has published yet.
 pub(crate) async fn pending(store: &dyn Store) -> Result<Option<Instance>> {
     let entry = store.get(&key()).await.context("cannot check whether the store was restored")?;
@@ -36,8 +51,8 @@ pub(crate) async fn pending(store: &dyn Store) -> Result<Option<Instance>> {
 }
 
 /// Gives a new instance to a store that another program has restored.
-pub(super) async fn mark(store: &dyn Store) -> Result<()> {
-    let (key, body) = new_instance(false)?;
+pub(super) async fn mark(store: &dyn Store, instance: &Instance) -> Result<()> {
+    let (key, body) = render_pending(instance)?;
     let template = Arc::new(Template { id: "empty".to_owned(), entries: Vec::new() });
     store.commit(Write::Instantiate { tenant: key.tenant.clone(), template }).await?;
     let expect = store.get(&key).await?.map_or(Expect::Absent, |entry| Expect::Revision(entry.revision));
@@ -45,10 +60,10 @@ pub(super) async fn mark(store: &dyn Store) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn new_instance(takes_over: bool) -> Result<(Key, Encoded)> {
-    let env = system_env();
-    let mut map = render_instance(&Instance::restored(env.entropy.uid(), env.now(), takes_over));
-    map.metadata.uid = Some(env.entropy.uid());
+/// Returns the stored object from which a server publishes the instance.
+pub(super) fn render_pending(instance: &Instance) -> Result<(Key, Encoded)> {
+    let mut map = render_instance(instance);
+    map.metadata.uid = Some(system_env().entropy.uid());
     let object = json::parse(&serde_json::to_vec(&map)?).ok();
     Ok((key(), object.as_ref().and_then(Value::as_object).and_then(Encoded::of).context("cannot encode the instance")?))
 }

@@ -128,8 +128,8 @@ mod tests {
             self.inner.retire(marker).await.and_then(|()| self.after("retire"))
         }
 
-        async fn mark_restored(&mut self) -> Result<(), Failure> {
-            self.inner.mark_restored().await
+        async fn mark_restored(&mut self, instance: &allotment_core::instance::Instance) -> Result<(), Failure> {
+            self.inner.mark_restored(instance).await
         }
 
         async fn close(&mut self) {

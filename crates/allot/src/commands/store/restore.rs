@@ -4,44 +4,48 @@ use std::fs::File;
 use std::io::{self, Seek as _};
 use std::path::Path;
 
+use allotment_core::instance::Instance;
 use allotment_server::env::system_env;
 use allotment_server::transfer::{Content, Location, PlatformData, Side};
 use allotment_system::exit::Outcome;
 use anyhow::Context as _;
 
-use super::access::ReturningAccess;
+use super::access::{ReturningAccess, SUSPENSION_HINT};
 use super::deadlines::ReturningDeadlines;
 use super::directories::MissingDirectories;
-use super::{location, not_empty};
+use super::invalidation::Accounts;
+use super::{location, new_instance, not_empty};
 use crate::cli::Restore;
 use crate::output::{self, counted, note};
 
 /// Restores a backup. The whole file is read and verified before anything is written.
 pub(crate) async fn run(arguments: Restore) -> Outcome {
-    let Restore { file, data_dir, etcd, encryption, invalidate_access, take_over, dry_run } = arguments;
+    let Restore { file, data_dir, etcd, encryption, keep_access, invalidate_access, take_over, dry_run } = arguments;
     let keyring = encryption.keyring()?;
     let mut access = ReturningAccess::default();
+    let mut accounts = Accounts::default();
     let mut deadlines = ReturningDeadlines::default();
     let mut directories = MissingDirectories::default();
     let read = async {
         PlatformData::from_backup(open(&file)?, keyring, &mut |tenant, entry| {
             access.observe(tenant, entry);
+            accounts.observe(tenant, entry);
             deadlines.observe(tenant, entry);
             directories.observe(tenant, entry);
         })
         .await
     };
     let (mut data, summary) = read.await.with_context(|| format!("cannot read the backup {}", file.display()))?;
-    let returning = access.describe();
     let is_external = data.identity.platform.is_some();
     if invalidate_access {
-        data.objects = access.invalidate(data.objects, &*system_env().entropy);
+        data.objects = accounts.invalidate(data.objects, &*system_env().entropy);
     }
     let content = format!("{} in {}", counted(summary.objects, "object"), counted(summary.tenants, "storage tenant"));
     if dry_run {
         note(&format!("The backup is intact, and holds {content}. Nothing was changed."));
     } else {
-        let data = data.into_new_instance(take_over)?;
+        let instance = Instance { is_access_suspended: !keep_access, ..new_instance(take_over) };
+        let data = data.into_new_instance(&instance)?;
         let mut target = location(data_dir, &etcd, &encryption, Side::Target).await?;
         let hint = data.start_hint();
         let restored = restore(&mut *target, data).await;
@@ -52,9 +56,18 @@ pub(crate) async fn run(arguments: Restore) -> Outcome {
             note(super::take_over::HINT);
         }
     }
-    note("This access comes back, even if it was revoked after the backup:");
-    output::data(&returning)?;
-    note(describe_tokens(invalidate_access, is_external));
+
+    access.tidy();
+    note("The backup has this access, even if it was revoked later:");
+    output::data(&access.table())?;
+    if keep_access {
+        note("With --keep-access, it works as soon as the server starts.");
+    } else {
+        note(SUSPENSION_HINT);
+    }
+    if invalidate_access {
+        note(describe_invalidation(is_external));
+    }
     for warning in deadlines.describe().into_iter().chain(directories.describe()) {
         note(&warning);
     }
@@ -73,24 +86,15 @@ fn open(path: &Path) -> io::Result<File> {
     Ok(copy)
 }
 
-/// Explains which credentials work after the restore.
-fn describe_tokens(are_invalidated: bool, is_external: bool) -> &'static str {
-    match (are_invalidated, is_external) {
-        (true, false) => {
-            "With --invalidate-access, earlier ServiceAccount tokens and shared kubeconfigs no longer work. \
-             AccessRequests get new tokens, so delete those that were revoked. Invitations and their logins have ended, \
-             so invite the members again who should stay, and remove the others. Repeat each later `allot block`."
-        }
-        // Shared kubeconfigs authenticate with ServiceAccounts of the external API server.
-        (true, true) => {
-            "With --invalidate-access, earlier tokens for these clusters no longer work. AccessRequests get new tokens, \
-             and shared kubeconfigs still fetch them, so delete the AccessRequests that were revoked."
-        }
-        (false, _) => {
-            "warning: the earlier tokens and shared kubeconfigs of this access work again; repeat every revocation, or \
-             restore with --invalidate-access. Also repeat each later `allot block` and `allot team remove`."
-        }
+fn describe_invalidation(is_external: bool) -> &'static str {
+    // Shared kubeconfigs authenticate with ServiceAccounts of the external API server.
+    if is_external {
+        return "With --invalidate-access, earlier tokens for these clusters no longer work. AccessRequests get new \
+                tokens, and shared kubeconfigs still fetch them, so delete the AccessRequests that were revoked.";
     }
+    "With --invalidate-access, earlier ServiceAccount tokens and shared kubeconfigs no longer work. AccessRequests get \
+     new tokens, so delete those that were revoked. Invitations and their logins have ended, so invite the members \
+     again who should stay, and remove the others. Repeat each later `allot block`."
 }
 
 async fn restore(target: &mut dyn Location, data: PlatformData) -> Outcome {

@@ -26,7 +26,7 @@ pub(crate) async fn check_store_operations(env: &TestEnv, server: Server) {
     // The restore encrypts with the new key, so the old one can go.
     std::fs::remove_dir_all(env.data()).expect("the directory exists");
     check(env, "store new-key keys", 0, "Added key");
-    check(env, &format!("restore live --data-dir data {key}"), 0, "allot-access/");
+    check(env, &format!("restore live --data-dir data --keep-access {key}"), 0, "allot-access/");
     let text = std::fs::read_to_string(&keys).expect("the key file");
     std::fs::write(&keys, text.lines().next().expect("the new key")).expect("the write succeeds");
     check(env, &format!("up --listen 127.0.0.1:0 --data-dir data {key}"), 11, "belongs to `allot controllers`");
@@ -50,5 +50,6 @@ pub(crate) async fn check_store_operations(env: &TestEnv, server: Server) {
         "shared kubeconfigs still fetch",
     );
     let _server = start(&key).await;
+    check(env, "confirm-access", 0, "default/dev");
     workload.verify_new_token(env).await;
 }

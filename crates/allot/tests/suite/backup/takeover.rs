@@ -155,7 +155,7 @@ async fn drill_changes_nothing_until_it_takes_over() {
     target.wait_for_pods(2).await;
     let before = target.revisions().await;
 
-    check(&copy, "restore saved --data-dir data", 0, "run `allot take-over`");
+    check(&copy, "restore saved --data-dir data --keep-access", 0, "run `allot take-over`");
     let _drill = Server::start(&copy).await;
     wait_for_state(&copy, RESTORED).await;
     let kubeconfig = check(&copy, "share cluster dev --with alice --static --write-kubeconfig -", 0, "");
@@ -266,7 +266,7 @@ async fn providers_control_planes_and_pools_wait_for_the_takeover() {
 /// Starts a copy of a running platform, which takes over.
 pub(crate) async fn restore_beside(original: &TestEnv, copy: &TestEnv) -> Server {
     check(original, &format!("backup {}", copy.path().join("saved").display()), 0, "Wrote");
-    check(copy, "restore saved --data-dir data --take-over", 0, "Restored");
+    check(copy, "restore saved --data-dir data --take-over --keep-access", 0, "Restored");
     let server = Server::start(copy).await;
     // A deletion's time has whole seconds, so one in the second of the takeover would count as an earlier one.
     let elapsed = u64::from(jiff::Timestamp::now().subsec_millisecond().unsigned_abs());

@@ -86,7 +86,7 @@ async fn restored_deadline_ends_all_access_and_keeps_the_volume() {
     std::fs::remove_dir_all(env.data()).expect("the directory exists");
     // In external mode, the requests are not in the backup.
     let warning = if is_external() { "Restored" } else { "these clusters will expire" };
-    check(&env, "restore saved --data-dir data --take-over", 0, warning);
+    check(&env, "restore saved --data-dir data --take-over --keep-access", 0, warning);
     let _server = Server::start(&env).await;
 
     let cluster = object("Cluster", name, json!({}));

@@ -130,7 +130,7 @@ impl RuleFixture {
         server.take().expect("a server").interrupt().await;
         self.check("backup saved --data-dir data", "Wrote");
         std::fs::remove_dir_all(self.env.data()).expect("the directory exists");
-        self.check("restore saved --data-dir data --take-over", "Restored");
+        self.check("restore saved --data-dir data --take-over --keep-access", "Restored");
         *server = Some(Server::start(&self.env).await);
     }
 

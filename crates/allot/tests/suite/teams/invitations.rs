@@ -147,6 +147,7 @@ async fn restore_lists_the_members_and_can_end_their_logins() {
     std::fs::remove_dir_all(env.data()).expect("the directory exists");
     operate("restore saved --data-dir data --take-over --invalidate-access", "shop/invited:shop:jane");
     let _server = Server::start(&env).await;
+    operate("confirm-access", "shop/invited:shop:jane");
     jane.sees("whoami", "the login has ended").await;
     jane.can(arguments_of(&operate("invite jane --team shop", "Invited")), "Logged in");
 }

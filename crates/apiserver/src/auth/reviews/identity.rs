@@ -5,7 +5,7 @@ use allotment_machinery::json::{Map, Value};
 use allotment_macros::async_impl;
 
 use super::{AUTHENTICATION, list, review_response, to_strings};
-use crate::auth::authenticate::{TokenRejection, authenticate_token};
+use crate::auth::authenticate::{TokenChannel, TokenRejection, authenticate_token};
 use crate::auth::token::format_time;
 use crate::registry::Connect;
 use crate::server::Context;
@@ -46,7 +46,7 @@ impl Connect for TokenReview {
                 cx.tenant.access.service_account_issuer().map(|issuer| issuer.api_audiences()).unwrap_or_default();
         }
         let mut status = Map::new();
-        match authenticate_token(&cx.server, &cx.tenant, token, &audiences, false).await {
+        match authenticate_token(&cx.server, &cx.tenant, token, &audiences, TokenChannel::Review).await {
             Ok(authenticated) => {
                 status.insert("authenticated", true);
                 status.insert("user", authenticated.user.to_object());

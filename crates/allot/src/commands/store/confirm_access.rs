@@ -1,0 +1,151 @@
+//! `allot confirm-access`: ends the suspension of access after a restore, except for the entries that are struck.
+
+use allotment_api::requests::{AccessPolicy, AccessRequest, AccessSubject, Cluster, SubjectKind};
+use allotment_api::tenancy::Project;
+use allotment_client::access::sign_in::login_info;
+use allotment_client::calls::errors;
+use allotment_client::calls::listing::{self, ListError, NotServed};
+use allotment_client::calls::scope::{Object, Scope};
+use allotment_client::connection::{self, PlatformClient, Target};
+use allotment_client::teams::members::Team;
+use allotment_client::teams::offboarding::Plan;
+use allotment_controllers::instance::{confirm_access, read_instance};
+use allotment_machinery::printable::sanitize;
+use allotment_store::Tenant;
+use allotment_system::exit::{Code, Failure, Outcome};
+use anyhow::{anyhow, bail};
+use k8s_openapi::api::core::v1::ServiceAccount;
+use kube::ResourceExt as _;
+use serde_json::json;
+
+use super::access::{AccessEntry, EntryKind, ReturningAccess};
+use crate::cli::ConfirmAccess;
+use crate::output::{self, note};
+
+pub(crate) async fn run(target: &Target, arguments: ConfirmAccess) -> Outcome {
+    let platform = connection::discover_strictly(target).await?.connect().await?;
+    let instance = read_instance(&platform.client).await.map_err(cannot_confirm)?;
+    if !instance.is_access_suspended && arguments.strike.is_empty() {
+        note(&format!("The platform at {} has no suspended access.", platform.server));
+        return Ok(());
+    }
+
+    let mut access = list_access(&platform).await?;
+    let struck = take_entries(&mut access, &arguments.strike)?;
+    if arguments.dry_run {
+        note("Nothing was changed. After the confirmation, this access works:");
+        return output::data(&access.table());
+    }
+
+    let scope = Scope::new(platform.clone(), None, arguments.timeout);
+    for entry in &struck {
+        strike(&scope.with_namespace(&entry.namespace), entry)
+            .await
+            .map_err(|error| error.context("nothing was confirmed"))?;
+    }
+    if instance.is_access_suspended {
+        confirm_access(&platform.client).await.map_err(cannot_confirm)?;
+    }
+
+    // A struck entry can take others with it.
+    let access = list_access(&platform).await?;
+    note("Confirmed this access:");
+    output::data(&access.table())
+}
+
+fn cannot_confirm(error: kube::Error) -> anyhow::Error {
+    match error {
+        kube::Error::Api(status) if status.code == 403 => {
+            anyhow!("cannot confirm the access: {}; use the admin kubeconfig of the platform", status.message)
+        }
+        error => anyhow!("cannot confirm the access: {}", errors::explain(&error)),
+    }
+}
+
+async fn list_access(platform: &PlatformClient) -> anyhow::Result<ReturningAccess> {
+    let mut access = ReturningAccess::default();
+    for request in listing::all::<AccessRequest>(platform, None).await? {
+        access.add_request(&json!(request));
+    }
+    for policy in listing::all::<AccessPolicy>(platform, None).await? {
+        access.add_policy(&json!(policy));
+    }
+    match listing::all::<Project>(platform, None).await {
+        Ok(projects) => projects.iter().for_each(|project| access.add_members(&json!(project))),
+        // A platform without the catalog has no teams.
+        Err(ListError::Failed(error)) if error.is::<NotServed>() => {}
+        Err(error) => return Err(error.into()),
+    }
+
+    // The ServiceAccounts of an external API server are not the platform's, and are never suspended.
+    let is_external = login_info(platform).await?.platform.is_some();
+    if !is_external {
+        for account in listing::all::<ServiceAccount>(platform, None).await? {
+            access.add_account(&Tenant::platform(), &json!(account));
+        }
+    }
+
+    access.tidy();
+    Ok(access)
+}
+
+/// Removes the named entries from the list. A mistyped name fails, because it would confirm what it was meant to end.
+fn take_entries(access: &mut ReturningAccess, ids: &[String]) -> Result<Vec<AccessEntry>, Failure> {
+    if let Some(unknown) = ids.iter().find(|id| !access.entries.iter().any(|entry| entry.has_id(id))) {
+        let message = format!(
+            "--strike: the list has no entry {}, and nothing was confirmed; write KIND/NAME as in the first two columns \
+             of `allot confirm-access --dry-run`",
+            sanitize(unknown)
+        );
+        return Err(Failure::new(Code::Usage, message));
+    }
+
+    Ok(access.entries.extract_if(.., |entry| ids.iter().any(|id| entry.has_id(id))).collect())
+}
+
+/// Ends an entry, and waits until its access has ended.
+async fn strike(scope: &Scope, entry: &AccessEntry) -> anyhow::Result<()> {
+    match entry.kind {
+        EntryKind::AccessRequest => strike_request(scope, &entry.name).await,
+        EntryKind::AccessPolicy => delete::<AccessPolicy>(scope, &entry.name).await.map(drop),
+        EntryKind::Member => strike_member(&scope.platform, &entry.namespace, &entry.name).await,
+        EntryKind::ServiceAccount => delete::<ServiceAccount>(scope, &entry.name).await.map(drop),
+    }
+}
+
+/// Returns the object, unless an earlier entry has taken it along.
+async fn delete<K: Object>(scope: &Scope, name: &str) -> anyhow::Result<Option<K>> {
+    let Some(object) = scope.get::<K>(name).await? else { return Ok(None) };
+    scope.delete(&object).await?;
+    Ok(Some(object))
+}
+
+async fn strike_request(scope: &Scope, name: &str) -> anyhow::Result<()> {
+    let Some(request) = delete::<AccessRequest>(scope, name).await? else { return Ok(()) };
+
+    for cluster in listing::all::<Cluster>(&scope.platform, None).await? {
+        let mut leftovers = cluster.status.iter().flat_map(|status| &status.leftovers);
+        if leftovers.any(|leftover| request.uid().as_ref() == Some(&leftover.uid)) {
+            bail!(
+                "the identity of AccessRequest {}/{name} is still in Cluster {}; run `allot take-over` or repair that \
+                 Cluster, and confirm when its status has no leftovers",
+                scope.namespace,
+                cluster.name_any()
+            );
+        }
+    }
+    Ok(())
+}
+
+async fn strike_member(platform: &PlatformClient, team: &str, name: &str) -> anyhow::Result<()> {
+    let project = Team { platform, name: team }.get().await?;
+    for member in project.spec.members.iter().filter(|member| member.subject.name == name) {
+        let kind = match member.subject.kind.as_str() {
+            "User" => SubjectKind::User,
+            "Group" => SubjectKind::Group,
+            other => bail!("member {name} of team {team} is a {other}; remove it with `kubectl edit project {team}`"),
+        };
+        Plan::for_team(platform, team, &AccessSubject::new(kind, name)).await?.apply().await?;
+    }
+    Ok(())
+}

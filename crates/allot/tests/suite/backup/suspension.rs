@@ -1,0 +1,121 @@
+//! The access of a restored platform, before and after an administrator has confirmed it.
+
+use allotment_controllers::instance::read_instance;
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::authentication::v1::TokenRequest;
+use k8s_openapi::api::core::v1::{ConfigMap, Secret, ServiceAccount};
+use k8s_openapi::api::rbac::v1::ClusterRoleBinding;
+use kube::api::{ListParams, PostParams};
+use kube::{Api, Client};
+use serde_json::json;
+
+use super::check;
+use crate::harness::{
+    Server, TestEnv, client, client_from, client_with_token, code, create, eventually, is_external,
+    kube_apiserver_in_soak, until, wait_for,
+};
+use crate::teams::Fixture;
+
+const ADVICE: &str = "ask them to run `allot confirm-access`";
+const STRIKES: &str = "--strike AccessRequest/garden-shop/dev.alice --strike member/shop/invited:shop:omar";
+
+/// Reads from a cluster, once it is served.
+async fn read(cluster: &Client) -> Result<(), kube::Error> {
+    let config_maps = Api::<ConfigMap>::default_namespaced(cluster.clone());
+    eventually(async || match config_maps.list(&ListParams::default()).await {
+        Err(kube::Error::Api(status)) if [404, 503].contains(&status.code) => Err(status.message),
+        response => Ok(response.map(drop)),
+    })
+    .await
+}
+
+async fn assert_suspended(credentials: &[&Client]) {
+    for (index, credential) in credentials.iter().enumerate() {
+        let response = read(credential).await;
+        let is_suspended =
+            matches!(&response, Err(kube::Error::Api(it)) if it.code == 403 && it.message.contains(ADVICE));
+        assert!(is_suspended, "credential {index}: {response:?}");
+    }
+}
+
+/// Creates a ServiceAccount with `cluster-admin`, and returns clients with its bound token and with its token Secret.
+async fn add_robot(kubeconfig: &str) -> [Client; 2] {
+    let cluster = client_from(kubeconfig).await;
+    let accounts = Api::<ServiceAccount>::default_namespaced(cluster.clone());
+    create(&accounts, json!({"metadata": {"name": "robot"}})).await;
+    let binding = json!({"metadata": {"name": "robot"}, "roleRef": {"kind": "ClusterRole", "name": "cluster-admin"},
+        "subjects": [{"kind": "ServiceAccount", "namespace": "default", "name": "robot"}]});
+    create(&Api::<ClusterRoleBinding>::all(cluster.clone()), binding).await;
+
+    let response = accounts.create_token_request("robot", &PostParams::default(), &TokenRequest::default()).await;
+    let bound = response.expect("a token").status.and_then(|status| status.token).expect("a token");
+
+    let secrets = Api::<Secret>::default_namespaced(cluster);
+    let metadata = json!({"name": "robot", "annotations": {"kubernetes.io/service-account.name": "robot"}});
+    create(&secrets, json!({"metadata": metadata, "type": "kubernetes.io/service-account-token"})).await;
+    let token_of = |secret: &Secret| String::from_utf8(secret.data.as_ref()?.get("token")?.0.clone()).ok();
+    let stored = token_of(&wait_for(&secrets, "robot", |secret| token_of(secret).is_some()).await).expect("a token");
+
+    [client_with_token(kubeconfig, &bound).await, client_with_token(kubeconfig, &stored).await]
+}
+
+/// Waits until a new object counts as newer than the restore, because its creation time has whole seconds.
+async fn leave_the_second_of_the_restore(env: &TestEnv) {
+    let instance = read_instance(&client(&env.kubeconfig()).await).await.expect("the instance");
+    let end = instance.restored_at.expect("the time of the restore") + SignedDuration::from_secs(1);
+    until("a second has passed", async || Timestamp::now() > end).await;
+}
+
+#[tokio::test]
+async fn restored_access_is_suspended_until_it_is_confirmed_or_struck() {
+    kube_apiserver_in_soak!();
+    let fixture = Fixture::new().await;
+    let jane = fixture.member("jane", "--team shop");
+    let own = jane.can("create cluster dev --static --write-kubeconfig -", "");
+    let share = |name: &str| jane.can(&format!("share cluster dev --with {name} --static --write-kubeconfig -"), "");
+    let alice = client_from(&share("alice")).await;
+    let bob = client_from(&share("bob")).await;
+    let omar = fixture.member("omar", "--team shop").connect("dev --static").await;
+    let [bound, stored] = add_robot(&own).await;
+    let own = client_from(&own).await;
+    let credentials = [&alice, &omar, &bob, &own, &bound, &stored];
+
+    fixture.operate("backup saved --data-dir data", "Wrote");
+    // An external API server is not in the backup, so it would remember the revocation.
+    if !is_external() {
+        jane.can("share cluster dev --with alice --revoke", "Revoked");
+    }
+
+    let Fixture { server, env } = fixture;
+    server.interrupt().await;
+    std::fs::remove_dir_all(env.data()).expect("the directory exists");
+    check(&env, "restore saved --data-dir data --take-over", 0, "All access is suspended");
+    let fixture = Fixture { server: Server::start(&env).await, env };
+
+    assert_suspended(&credentials).await;
+    fixture.person("jane").sees("create cluster other", ADVICE).await;
+    check(&fixture.env, "doctor", 1, "allot confirm-access");
+
+    // The administrator can look into a cluster meanwhile.
+    leave_the_second_of_the_restore(&fixture.env).await;
+    let line = "share cluster dev -n garden-shop --with auditor --static --write-kubeconfig -";
+    let auditor = client_from(&fixture.operate(line, "")).await;
+    assert_eq!(code(read(&auditor).await), 200);
+
+    // Neither a dry run, a mistyped entry, a member's attempt nor a crash confirms anything.
+    let listed = fixture.operate(&format!("confirm-access --dry-run {STRIKES}"), "Nothing was changed");
+    assert!(listed.contains("garden-shop/dev.bob") && !listed.contains("dev.alice"), "{listed}");
+    check(&fixture.env, "confirm-access --strike AccessRequest/garden-shop/dev.alise", 64, "has no entry");
+    fixture.person("jane").cannot("confirm-access", "confirm");
+    let fixture = fixture.crash().await;
+    assert_suspended(&credentials).await;
+
+    fixture.operate(&format!("confirm-access {STRIKES}"), "garden-shop/dev.bob");
+    let mut codes = Vec::new();
+    for credential in credentials {
+        codes.push(code(read(credential).await));
+    }
+    assert_eq!(codes, [401, 401, 200, 200, 200, 200]);
+    assert_eq!(code(read(&fixture.person("jane").cluster("other").await).await), 200);
+    fixture.operate("confirm-access", "has no suspended access");
+}
