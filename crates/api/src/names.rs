@@ -43,6 +43,10 @@ pub const ACCESS_NAMESPACE: &str = "allot-access";
 pub const ACCESS_EPOCH: &str = "allotment.dev/access-epoch";
 /// Annotation of such a ServiceAccount that says until when the tokens of each of its users work in a logical cluster.
 pub const ACCESS_USERS: &str = "allotment.dev/access-users";
+/// Annotation of such a ServiceAccount that passes webhooks and token Secrets to it (`inherit`) or from it (`bequeath`).
+pub const ACCESS_HANDOVER: &str = "allotment.dev/access-handover";
+/// Annotation of a webhook or a token Secret in a logical cluster that names the ServiceAccount with which it ends.
+pub const ACCESS_ORIGIN: &str = "allotment.dev/access";
 /// ServiceAccount in that namespace whose epoch is part of every token that a virtual cluster's Pods get.
 pub const POD_TOKENS_ACCOUNT: &str = "access-pods";
 /// Annotation with which admission signs an object in external mode.
@@ -81,6 +85,8 @@ pub const DRIFT_CHECK: &str = "cluster.openmcp.cloud/drift-check";
 pub const OWN_CLUSTERS_ONLY: &str = "allotment.dev/own-clusters-only";
 /// ClusterRequest and AccessPolicy annotation in which admission records the creator's user name.
 pub const CREATED_BY: &str = "allotment.dev/created-by";
+/// ClusterRequest annotation in which admission records the name of the user who undeletes its cluster.
+pub const UNDELETED_BY: &str = "allotment.dev/undeleted-by";
 /// AccessRequest annotation: `namespace/name` of the Cluster in [`LIVE_IN`].
 pub const LIVE_IN_NAME: &str = "cluster.openmcp.cloud/live-in-name";
 /// AccessRequest annotation: the generation whose `spec.ttl` expired.

@@ -23,7 +23,9 @@ Examples:
   allot undelete cluster dev --as dev-old
 
 Works for a logical or virtual cluster until the deadline that `allot get clusters` shows. The cluster gets its settings \
-back. Today's rules and quotas apply. The command writes a new kubeconfig, because all earlier access has ended.")]
+back. Today's rules and quotas apply. Earlier tokens stay invalid and shares do not return, but an AccessRequest \
+from a manifest applies again. You get new access and a kubeconfig. The cluster's token Secrets, and the webhooks that the \
+deletion has stopped, then belong to that access.")]
 pub(crate) struct UndeleteCluster {
     #[command(flatten)]
     pub(crate) object: ObjectArgs,

@@ -6,7 +6,7 @@
 
 use super::stored_object::StoredObject;
 
-const USERS: &str = "allotment.dev/access-users";
+pub(super) const USERS: &str = "allotment.dev/access-users";
 const SOLE_USER: &str = "*";
 
 /// The state of a person's credentials.
@@ -25,7 +25,7 @@ impl Standing {
         Standing::in_list(account.annotation(USERS).unwrap_or_default(), person)
     }
 
-    fn in_list(list: &str, person: Option<&str>) -> Self {
+    pub(super) fn in_list(list: &str, person: Option<&str>) -> Self {
         let wanted = person.unwrap_or(SOLE_USER);
         let entry = list.lines().filter_map(|line| line.split_once(' ')).find(|(_, name)| *name == wanted);
         match entry {
@@ -41,6 +41,12 @@ impl Standing {
     pub(super) fn is_suspended(self, now: i64) -> bool {
         matches!(self, Standing::Until(deadline) if deadline <= now)
     }
+}
+
+/// Returns whether the list `new` ends the access of a person who still had it in `old`.
+pub(super) fn ends_a_person(old: &str, new: &str) -> bool {
+    let mut ended = new.lines().filter(|line| line.starts_with("ended "));
+    ended.any(|line| !old.lines().any(|known| known == line))
 }
 
 #[cfg(test)]
@@ -63,5 +69,12 @@ mod tests {
         ] {
             assert_eq!(Standing::in_list(list, person), expected, "{person:?} in {list:?}");
         }
+    }
+
+    #[test]
+    fn only_a_new_end_is_a_revocation() {
+        assert!(ends_a_person("70 ann\nended bo", "ended ann\nended bo"));
+        assert!(!ends_a_person("70 ann\nended bo", "90 ann\nended bo"));
+        assert!(!ends_a_person("ended bo", "90 bo"));
     }
 }

@@ -16,6 +16,9 @@
 //!   exception is a webhook that calls the cluster's own Pods.
 //! - Only the owner and the cluster's administrators can delete a managed account.
 
+mod handover;
+mod token_secrets;
+
 use allotment_fields::Fields as _;
 use allotment_machinery::json::{self, Map, Value};
 use allotment_machinery::object::{metadata_mut, metadata_str, stored_metadata};
@@ -24,9 +27,10 @@ use allotment_pki::{BoundObject, Claims};
 use allotment_store::{Key, ListQuery, Resource, Scope};
 use jiff::Timestamp;
 
-use super::account_users::Standing;
+use super::account_users::{self, Standing, USERS};
 use super::authenticate::{TokenRejection, get_object};
-use super::pod_epochs::{self, EPOCH};
+use super::pod_epochs;
+pub(crate) use super::pod_epochs::EPOCH;
 use super::rbac::RBAC_GROUP;
 use super::stored_object::StoredObject;
 use super::user::{EXTRA_ORIGIN, split_service_account};
@@ -34,6 +38,7 @@ use super::{Action, ActionTarget, Decision, GROUP_MASTERS, Person, UserInfo, dec
 use crate::server::{ApiServer, Context, TenantState};
 use crate::status::{ApiError, ErrorSubject};
 use crate::webhook::Target;
+pub(crate) use token_secrets::{SecretOrigin, affects_token_secrets, of_pod_account, of_token_secret};
 
 /// The annotation and the token claim that name an origin.
 pub(crate) const ORIGIN: &str = "allotment.dev/access";
@@ -65,6 +70,8 @@ pub struct Origin<'a> {
 impl<'a> Origin<'a> {
     /// The annotation of a webhook or a token Secret that has its origin.
     pub const ANNOTATION: &'static str = ORIGIN;
+    /// The origin of a webhook whose access has ended only because its cluster was deleted. No account has this name.
+    pub const UNCLAIMED: &'static str = "unclaimed";
 
     /// Splits the text of an origin.
     pub fn parse(text: &'a str) -> Self {
@@ -76,6 +83,18 @@ impl<'a> Origin<'a> {
         let (rest, person) = split(text, '~');
         let (account, epoch) = split(rest, '/');
         Origin { account, epoch, person }
+    }
+
+    /// Returns whether the origin names the managed account with this metadata, and has not ended there.
+    pub fn is_current_in(self, account: &Value) -> bool {
+        let users = account.entry("annotations", USERS).unwrap_or_default();
+        self.account == account.text("name")
+            && self.epoch == account.entry("annotations", EPOCH)
+            && Standing::in_list(users, self.person) != Standing::Ended
+    }
+
+    fn render(account: &str, epoch: Option<&str>) -> String {
+        epoch.map_or_else(|| account.to_owned(), |epoch| format!("{account}/{epoch}"))
     }
 }
 
@@ -115,10 +134,10 @@ impl ManagedAccounts {
         format!("{}{POD_ACCOUNT}", self.prefix)
     }
 
-    /// Retires the epoch of the tokens in Pods, because the account `name` is about to lose access. Doing this first
+    /// Retires the epoch of the Pod account, because the account `name` is about to lose access. Doing this first
     /// survives a crash, because the revocation is then repeated.
     async fn before_revocation(&self, cx: &Context, name: &str, dry_run: bool) -> Result<(), ApiError> {
-        if dry_run || self.is_pod_account(name) || cx.server.pod_host(&cx.tenant.tenant).is_none() {
+        if dry_run || self.is_pod_account(name) {
             return Ok(());
         }
         Box::pin(pod_epochs::retire(cx, self.namespace, &self.pod_account())).await
@@ -132,6 +151,11 @@ impl ManagedAccounts {
         origin: &str,
     ) -> Result<Option<StoredObject>, TokenRejection> {
         let origin = Origin::parse(origin);
+        // A user can create an account with any other name, such as that of an ended origin.
+        if !origin.account.starts_with(self.prefix) {
+            return Ok(None);
+        }
+
         let account = get_object(server, tenant, "serviceaccounts", self.namespace, origin.account).await?;
         let Some(account) = account.filter(is_live) else { return Ok(None) };
         if account.annotation(EPOCH) != origin.epoch {
@@ -165,25 +189,8 @@ pub(super) async fn of_new_token(cx: &Context, is_for_pod: bool) -> Result<Optio
     let Some(managed) = cx.server.managed_accounts(&cx.tenant) else { return Ok(of_user(&cx.user)) };
     let namespace = managed.namespace;
     let name = managed.pod_account();
-    let account = get_object(&cx.server, &cx.tenant, ACCOUNTS.1, namespace, &name).await.map_err(lookup_failed)?;
     let missing = || ApiError::unavailable(format!("ServiceAccount {namespace}/{name} does not exist yet"));
-    let account = account.filter(is_live).ok_or_else(missing)?;
-    Ok(Some(BoundObject { name: current_origin(&name, &account), uid: account.uid }))
-}
-
-/// Returns the origin `name` of a token Secret for `account`, if the Secret's token can hold it instead.
-pub(crate) async fn of_token_secret(
-    cx: &Context,
-    name: &str,
-    (namespace, account): (&str, &str),
-) -> Result<Option<BoundObject>, ApiError> {
-    let Some(managed) = cx.server.managed_accounts(&cx.tenant) else { return Ok(None) };
-    // The claim would make a managed account's token valid.
-    if managed.matches(namespace, account) {
-        return Ok(None);
-    }
-    let account = managed.live_account(&cx.server, &cx.tenant, name).await.map_err(lookup_failed)?;
-    Ok(account.map(|account| BoundObject { name: name.to_owned(), uid: account.uid }))
+    of_pod_account(cx, namespace, &name).await?.ok_or_else(missing).map(Some)
 }
 
 /// Returns the time at which an origin's tokens end or are suspended without another write.
@@ -209,7 +216,7 @@ fn retired_until(origin: Origin<'_>, account: &StoredObject) -> Option<i64> {
 
 /// Returns the origin of what a managed account creates now: `NAME`, or `NAME/EPOCH` if it has an epoch.
 fn current_origin(name: &str, account: &StoredObject) -> String {
-    account.annotation(EPOCH).map_or_else(|| name.to_owned(), |epoch| format!("{name}/{epoch}"))
+    Origin::render(name, account.annotation(EPOCH))
 }
 
 /// Returns the name of an object's origin.
@@ -338,10 +345,13 @@ pub(crate) async fn admit(
             Some(old) if of_object(old).is_some() => {}
             // A finalizer or a missing label would block the revocation.
             Some(_) if !is_owner(&cx.user) => return Err(reserved(name, "change it")),
-            Some(old) if annotation(old, EPOCH) != annotation(object, EPOCH) => {
-                managed.before_revocation(cx, name, dry_run).await?;
+            Some(_) if dry_run => {}
+            Some(old) => {
+                if ends_access(old, object) {
+                    managed.before_revocation(cx, name, dry_run).await?;
+                }
+                Box::pin(handover::run(cx, old, object)).await?;
             }
-            Some(_) => {}
             None if is_owner(&cx.user) => {}
             None => {
                 // The new account would get the roles that the owner has bound to its name.
@@ -352,6 +362,12 @@ pub(crate) async fn admit(
         }
     }
     record(cx, managed, kind, object, old)
+}
+
+/// Returns whether a change of a managed account ends its epoch, or the access of one of its users.
+fn ends_access(old: &Map, new: &Map) -> bool {
+    let [old_users, new_users] = [old, new].map(|account| annotation(account, USERS).unwrap_or_default());
+    annotation(old, EPOCH) != annotation(new, EPOCH) || account_users::ends_a_person(old_users, new_users)
 }
 
 /// Admits the deletion of a stored object.

@@ -3,6 +3,8 @@
 //! Any user with access to a Pod can copy its token. All such tokens of a cluster therefore have one origin, the *Pod
 //! account*, and every revocation gives that account a new epoch. The former epoch is *retired*: it stays valid until
 //! running Pods have their new tokens.
+//!
+//! The account is also the origin of replaced tokens in token Secrets, so a cluster without Pods can have it too.
 
 use allotment_fields::Fields as _;
 use allotment_machinery::json::{self, Value};
@@ -14,7 +16,7 @@ use crate::server::Context;
 use crate::status::ApiError;
 
 /// The annotation of a managed account that holds its epoch.
-pub(super) const EPOCH: &str = "allotment.dev/access-epoch";
+pub(crate) const EPOCH: &str = "allotment.dev/access-epoch";
 /// The annotation with the retired epochs, newest first, as `EPOCH=DEADLINE` in Unix seconds.
 const RETIRED: &str = "allotment.dev/retired-access-epochs";
 /// A kubelet updates a volume within about 90 seconds, and client-go reads the file every minute.
@@ -36,7 +38,9 @@ pub(super) async fn retire(cx: &Context, namespace: &str, name: &str) -> Result<
     let failed = |error: StoreError| ApiError::internal(format!("failed to end the tokens of Pods: {error}"));
     let Some(entry) = store.get(&key).await.map_err(failed)? else { return Ok(()) };
     let account = json::parse(&entry.body()).ok();
-    let body = account.and_then(|account| with_epoch(&account, cx.server.entropy().uid(), cx.server.clock().now()));
+    let grace_secs = if cx.server.pod_host(&cx.tenant.tenant).is_some() { GRACE_SECS } else { 0 };
+    let now = cx.server.clock().now().as_second();
+    let body = account.and_then(|account| with_epoch(&account, cx.server.entropy().uid(), now, grace_secs));
     let body = body.ok_or_else(|| ApiError::internal("failed to decode a stored object"))?;
     let mut result =
         store.commit(Write::Put { key: key.clone(), expect: Expect::Revision(entry.revision), body }).await;
@@ -51,9 +55,8 @@ pub(super) async fn retire(cx: &Context, namespace: &str, name: &str) -> Result<
     }
 }
 
-fn with_epoch(account: &Value, epoch: String, now: jiff::Timestamp) -> Option<Encoded> {
-    let now = now.as_second();
-    let current = (annotation(account, EPOCH), now + GRACE_SECS);
+fn with_epoch(account: &Value, epoch: String, now: i64, grace_secs: i64) -> Option<Encoded> {
+    let current = (annotation(account, EPOCH), now + grace_secs);
     let all = std::iter::once(current).chain(retired(annotation(account, RETIRED)));
     let valid = all.filter(|(_, deadline)| *deadline > now).take(MAX_RETIRED);
     let list: Vec<String> = valid.map(|(epoch, deadline)| format!("{epoch}={deadline}")).collect();

@@ -251,6 +251,9 @@ impl TenantIndex {
         if deleted && entry.resource.as_str() == "serviceaccounts" {
             work.extend(self.token_secrets_of(&entry.namespace, name));
         }
+        if entry.resource.as_str() == "serviceaccounts" && !self.token_secrets.is_empty() {
+            work.push(Work::TokenOrigin(ObjectKey::from_entry(entry)));
+        }
         work.extend(self.quota_work(entry, new, deleted));
         if self.terminating.contains(&entry.namespace) {
             work.push(Work::Namespace(Arc::clone(&entry.namespace)));

@@ -291,6 +291,7 @@ async fn reconcile(server: &ApiServer, index: &SharedIndex, item: &Item) -> Resu
             Work::CrdNames(group) => crds::accept_names(&client, group).await,
             Work::ApiServices => api_services::update_conditions(&client).await,
             Work::TokenSecret(key) => token_secrets::ensure(&client, key).await,
+            Work::TokenOrigin(key) => token_secrets::follow_account(&client, index, key).await,
             Work::Rollout(key) => rollouts::simulate(&client, key).await,
             Work::Quotas(namespace) => {
                 Ok(resource_quota::reconcile(client.context(), &client.memory.as_request(), namespace).await?)

@@ -47,6 +47,8 @@ pub(super) enum Work {
     AggregatedOwners,
     /// A service account token Secret.
     TokenSecret(ObjectKey),
+    /// The token Secrets that can descend from a ServiceAccount.
+    TokenOrigin(ObjectKey),
     /// A workload whose status is simulated.
     Rollout(ObjectKey),
     /// The ResourceQuotas of a namespace.

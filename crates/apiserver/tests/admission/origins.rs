@@ -77,6 +77,13 @@ impl Cluster {
         String::from_utf8(STANDARD.decode(encoded).expect("base64")).expect("text")
     }
 
+    /// Waits until the token controller has replaced the token `old` of the Secret `name`, and returns the new one.
+    async fn next_token(&self, name: &str, old: &str) -> String {
+        let path = format!("{SECRETS}/{name}");
+        self.fixture.wait_for(&path, |secret| secret.text("data.token") != STANDARD.encode(old)).await;
+        self.read_token(&path).await
+    }
+
     async fn secret_token(&self, token: &str, name: &str) -> String {
         self.create(token, SECRETS, &token_secret(name, "default")).await;
         self.read_token(&format!("{SECRETS}/{name}")).await
@@ -296,11 +303,43 @@ async fn filled_token_secret_has_only_the_annotations_of_kubernetes() {
     assert_eq!(cluster.code(&token).await, 200);
     cluster.revoke_bob().await;
     assert_eq!(cluster.code(&token).await, 401, "the former user knows the token");
+}
 
-    let annotations = json!({"kubernetes.io/service-account.name": "default", ORIGIN: "access-bob"});
-    let metadata = json!({"name": "ended", "annotations": annotations});
-    cluster.fixture.create(SECRETS, json!({"metadata": metadata, "type": "kubernetes.io/service-account-token"})).await;
-    assert_eq!(cluster.code(&cluster.read_token(&format!("{SECRETS}/ended")).await).await, 401);
+#[tokio::test]
+async fn ended_token_is_replaced_by_one_that_ends_with_any_revocation() {
+    let cluster = Cluster::new().await;
+    let first = cluster.secret_token(&cluster.bob, "s").await;
+    cluster.revoke_bob().await;
+    let second = cluster.next_token("s", &first).await;
+    let derived = cluster.token(&second, DEFAULT).await;
+    grant(&cluster.fixture, "access-bob").await;
+    assert_eq!([cluster.code(&first).await, cluster.code(&second).await], [401, 200]);
+
+    cluster.revoke_bob().await;
+    assert_eq!([cluster.code(&second).await, cluster.code(&derived).await], [401, 401]);
+    let third = cluster.next_token("s", &second).await;
+    assert_eq!(cluster.code(&third).await, 200);
+
+    let blocked = json!({"metadata": {"annotations": {"allotment.dev/access-users": "ended ann"}}});
+    assert_eq!(cluster.fixture.patch(&format!("{MANAGED}/access-owner"), &blocked).await.code, 200);
+    assert_eq!(cluster.code(&third).await, 401);
+}
+
+#[tokio::test]
+async fn heir_gets_only_the_token_secrets_without_an_origin() {
+    let cluster = Cluster::new().await;
+    let owned = cluster.secret_token(&cluster.owner, "owned").await;
+    cluster.fixture.create(SECRETS, token_secret("copied", "default")).await;
+    let copied = cluster.read_token(&format!("{SECRETS}/copied")).await;
+
+    let heir = json!({"metadata": {"annotations": {"allotment.dev/access-handover": "inherit"}}});
+    let account = format!("{MANAGED}/access-bob");
+    assert_eq!(cluster.send(&cluster.bob, "PATCH", &account, &heir).await.code, 403);
+    assert_eq!(cluster.fixture.patch(&account, &heir).await.code, 200);
+    assert_eq!(cluster.code(&copied).await, 200, "a token that is in use stays valid");
+
+    cluster.revoke_bob().await;
+    assert_eq!([cluster.code(&copied).await, cluster.code(&owned).await], [401, 200]);
 }
 
 #[tokio::test]

@@ -1,6 +1,7 @@
 //! Reconciles an AccessRequest: observes the target cluster, decides, and applies one step at a time.
 
 mod delivery;
+mod handover;
 mod lifetime;
 
 use std::collections::BTreeMap;
@@ -482,6 +483,7 @@ impl AccessController {
                 }
                 AccessPlan::Observe { cluster, namespaces } => {
                     observation = self.observe(&request, &cluster, &namespaces).await;
+                    self.hand_over(&request, &cluster, &observation).await?;
                     if matches!(observation, Observation::Read(_)) && self.has_stale_token(&request, &cluster).await {
                         observation.set_endpoint(Some(REJECTING_ENDPOINT.to_owned()));
                     }

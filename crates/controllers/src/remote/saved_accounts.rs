@@ -3,7 +3,7 @@
 //! Only a new UID ends an account's tokens, so the objects cannot stay. Each is saved in a ConfigMap of its cluster,
 //! without its tokens, before the first deletion.
 
-use allotment_api::names::ACCESS_NAMESPACE;
+use allotment_api::names::{ACCESS_NAMESPACE, ACCESS_ORIGIN};
 use allotment_framework::is_conflict;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
@@ -50,7 +50,9 @@ pub(crate) async fn restore(cluster: &Client) -> Result<(), kube::Error> {
 }
 
 async fn create_or_merge(cluster: &Client, object: &Value) -> Result<(), kube::Error> {
-    let (api, object) = parse(cluster, object)?;
+    let (api, mut object) = parse(cluster, object)?;
+    // The person who undeletes inherits a token Secret. A tenant can have saved any origin.
+    object.annotations_mut().remove(ACCESS_ORIGIN);
     match api.create(&PostParams::default(), &object).await {
         // Each namespace has got a new `default` account since.
         Err(error) if is_conflict(&error) => {

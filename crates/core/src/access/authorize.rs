@@ -454,6 +454,10 @@ fn check_usable(key: &ObjectKey, cluster: &Cluster) -> Result<(), Refused> {
     if draining {
         return refused(format!("Cluster {key} is idle and about to be deleted"));
     }
+    // The first access inherits the token Secrets, so they must exist.
+    if super::released::mark_accounts_restored(cluster).is_some() {
+        return refused(format!("Cluster {key} is getting its ServiceAccounts back after an undelete"));
+    }
     let conditions = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
     let healthy = crate::conditions::find(conditions, ConditionType::ClusterHealthy);
     match healthy.is_some_and(|condition| condition.status == "True") {

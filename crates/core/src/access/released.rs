@@ -6,6 +6,8 @@
 //! A dedicated Cluster is handled once, so that an administrator can use it afterwards. Its bindings look like
 //! those of the system, so they stay, and the accounts lose their finalizers instead.
 
+mod heirs;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::names::{ACCESS_NAMESPACE, POD_TOKENS_ACCOUNT, TENANT_REVOKED};
@@ -18,6 +20,7 @@ use super::remote_objects::object_name;
 use crate::metadata::{annotate, annotation};
 use crate::requests::{RequestIndex, owns, quarantined};
 use crate::write::{Kind, Write};
+pub use heirs::{Handover, decide_handover};
 
 /// Groups that include the ServiceAccounts of every namespace.
 const BROAD_GROUPS: [&str; 2] = ["system:authenticated", "system:serviceaccounts"];

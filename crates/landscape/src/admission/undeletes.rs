@@ -1,11 +1,11 @@
-//! The admission plugin that completes a ClusterRequest with `spec.undelete`.
+//! The admission plugin that completes a ClusterRequest with `spec.undelete`, and records who undeletes.
 //!
 //! The request's author may be unable to read the released Cluster, and so cannot know its Purposes.
 
 use std::sync::Arc;
 
 use allotment_admission::Denial;
-use allotment_api::names::GROUP;
+use allotment_api::names::{GROUP, UNDELETED_BY};
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_fields::Fields as _;
@@ -16,6 +16,9 @@ use allotment_machinery::patch::merge;
 use allotment_macros::async_impl;
 
 use super::context::{Context, denial_error};
+use super::local_nodes::{annotation, set_annotation};
+use super::request_limits::writes_object;
+use super::team_requests::is_move;
 
 #[derive(Debug)]
 pub(crate) struct Undeletes(pub(crate) Arc<Context>);
@@ -27,6 +30,11 @@ impl InProcessAdmission for Undeletes {
     }
 
     async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        if writes_object(request) && !is_move(&self.0, request) {
+            let user = undeleting_user(request);
+            set_annotation(request.object, UNDELETED_BY, user);
+        }
+
         let name = request.object.text("spec.undelete.name");
         let is_complete = !request.object.list("spec.purposes").is_empty();
         if request.operation != AdmissionOperation::Create || name.is_empty() || is_complete {
@@ -58,4 +66,13 @@ impl InProcessAdmission for Undeletes {
     async fn validate(&self, _request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
         Ok(Vec::new())
     }
+}
+
+/// Returns the user who has set `spec.undelete`. The record outlasts that field.
+fn undeleting_user(request: &AdmissionRequest<'_>) -> Option<String> {
+    let name = request.object.text("spec.undelete.name");
+    if name.is_empty() || name == request.old.text("spec.undelete.name") {
+        return annotation(request.old, UNDELETED_BY).map(str::to_owned);
+    }
+    Some(request.user.name.clone())
 }

@@ -2,22 +2,20 @@
 //!
 //! A terminating object is copied as it is, and its deletion continues in the copy.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use allotment_api::names::{ACCESS_EPOCH, ACCESS_NAMESPACE, ACCESS_REQUEST};
-use allotment_apiserver::auth::claimed_origin;
+use allotment_api::names::{ACCESS_NAMESPACE, ACCESS_REQUEST};
+use allotment_apiserver::auth::Origin;
 use allotment_fields::Fields as _;
 use allotment_machinery::json::{self, Value};
 use allotment_machinery::object::{Encoded, stored_metadata};
 use allotment_store::Entry;
 use allotment_syncer::copy_rule;
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 
 /// The annotation that ties a webhook to the access with which it was configured
 /// (docs/adr/access.md#origins-of-credentials).
-const ORIGIN: &str = "allotment.dev/access";
+const ORIGIN: &str = Origin::ANNOTATION;
 const RBAC: &str = ".rbac.authorization.k8s.io";
 const TOKEN_SECRET: &str = "kubernetes.io/service-account-token";
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
@@ -30,8 +28,8 @@ pub(super) struct Filter {
     runs_pods: bool,
     /// The UIDs that a copy lacks. The garbage collector would delete the objects that name them as owners.
     lost_uids: BTreeSet<String>,
-    /// The origins whose access has not ended.
-    live_origins: BTreeSet<String>,
+    /// The metadata of the ServiceAccounts of AccessRequests, by name.
+    accounts: BTreeMap<String, Value>,
 }
 
 impl Filter {
@@ -55,11 +53,7 @@ impl Filter {
         let is_access_account = resource == "serviceaccounts" && &*entry.namespace == ACCESS_NAMESPACE;
         let is_live = !metadata.has("deletionTimestamp") && metadata.entry("annotations", ORIGIN).is_none();
         if is_access_account && is_live {
-            let origin = match metadata.entry("annotations", ACCESS_EPOCH) {
-                Some(epoch) => format!("{name}/{epoch}"),
-                None => name.to_owned(),
-            };
-            self.live_origins.insert(origin);
+            self.accounts.insert(name.to_owned(), metadata);
         }
         is_kept
     }
@@ -87,12 +81,11 @@ impl Filter {
         let original = metadata(&stored.bytes);
         let mut metadata = original.clone();
         retain(&mut metadata, "ownerReferences", |owner| !self.lost_uids.contains(owner.text("uid")));
-        let claimed = if resource == "secrets" { token_origin(&stored.bytes) } else { None };
         // In a binding, the origin only tells it apart from those of the platform.
         if !resource.ends_with(RBAC)
-            && let Some(origin) = claimed.as_deref().or(original.entry("annotations", ORIGIN))
+            && let Some(origin) = original.entry("annotations", ORIGIN)
         {
-            self.render_origin(&mut metadata, origin);
+            self.render_origin(&mut metadata, resource, origin);
         }
         if resource == "namespaces" {
             remove_entry(&mut metadata, "labels", ACCESS_REQUEST);
@@ -106,15 +99,16 @@ impl Filter {
         Encoded::of(object.as_object()?)
     }
 
-    /// Records in an object's metadata whether the access from which it originates has ended.
-    fn render_origin(&self, metadata: &mut Value, origin: &str) {
-        if self.live_origins.contains(origin) {
+    /// Removes an object's origin, so that the person who makes a copy inherits it, unless it must stay off.
+    fn render_origin(&self, metadata: &mut Value, resource: &str, text: &str) {
+        let origin = Origin::parse(text);
+        let is_live = self.accounts.get(origin.account).is_some_and(|account| origin.is_current_in(account));
+        // A token Secret gets a new token, which no former user knows.
+        if is_live || text == Origin::UNCLAIMED || resource == "secrets" {
             remove_entry(metadata, "annotations", ORIGIN);
-        } else if origin.contains('/') {
-            metadata.set_entry("annotations", ORIGIN, origin);
         } else {
-            // A revoked webhook or token Secret stays off, even if the copy gets an account of this name.
-            metadata.set_entry("annotations", ORIGIN, format!("{origin}/ended"));
+            // A revoked webhook stays off, even if the copy gets an account of this name.
+            metadata.set_entry("annotations", ORIGIN, format!("{}/ended", origin.account));
         }
     }
 
@@ -158,14 +152,6 @@ fn is_identity(entry: &Entry) -> bool {
             | ("configmaps", "kube-public", "cluster-info")
             | ("services" | "endpoints" | "endpointslices.discovery.k8s.io", "default", "kubernetes")
     )
-}
-
-/// Returns the origin that the token of a token Secret names.
-fn token_origin(secret: &[u8]) -> Option<String> {
-    let secret = json::parse(secret).ok().filter(|secret| secret.text("type") == TOKEN_SECRET)?;
-    let token = STANDARD.decode(secret.text("data.token")).ok()?;
-    let token = str::from_utf8(&token).ok()?;
-    Some(claimed_origin(token)?.name)
 }
 
 /// Removes the token and the CA, which the copy's token controller then fills in. Returns `false` if the Secret belongs

@@ -25,13 +25,7 @@ cases:
       data: {own: Yg==}
   - key: secrets/a/revoked
     source: {type: kubernetes.io/service-account-token, metadata: {annotations: {allotment.dev/access: access-9}}}
-    copy: {type: kubernetes.io/service-account-token, metadata: {annotations: {allotment.dev/access: access-9/ended}}}
-  # The token's claim names the origin access-9.
-  - key: secrets/a/revoked-token
-    source:
-      type: kubernetes.io/service-account-token
-      data: {token: aC5leUpoYkd4dmRHMWxiblF1WkdWMkwyRmpZMlZ6Y3lJNmV5SnVZVzFsSWpvaVlXTmpaWE56TFRraUxDSjFhV1FpT2lKMUluMTkucw==}
-    copy: {type: kubernetes.io/service-account-token, metadata: {annotations: {allotment.dev/access: access-9/ended}}}
+    copy: {type: kubernetes.io/service-account-token}
   - {key: secrets/a/password, source: {type: Opaque, data: {a: Yg==}}, copy: same}
   - {key: nodes//fixture, copy: same}
   - {key: services/a/web, source: {spec: {clusterIP: 10.96.0.9}}, copy: same}
@@ -46,7 +40,7 @@ cases:
   - {key: namespaces//requested, source: {metadata: {labels: {cluster.openmcp.cloud/access-request: u}}}, copy: {}}
   - {key: serviceaccounts/allot-access/access-1, copy: omitted}
   - key: serviceaccounts/allot-access/access-2
-    source: {metadata: {annotations: {allotment.dev/access-epoch: "3"}}}
+    source: {metadata: {annotations: {allotment.dev/access-epoch: "3", allotment.dev/access-users: "70 ann\nended a/bo"}}}
     copy: omitted
   - key: clusterroles.rbac.authorization.k8s.io//access-1
     source: {metadata: {labels: {cluster.openmcp.cloud/access-request: u}}}
@@ -70,6 +64,15 @@ cases:
     copy: {}
   - key: customresourcedefinitions.apiextensions.k8s.io//current-epoch
     source: {metadata: {annotations: {allotment.dev/access: access-2/3}}}
+    copy: {}
+  - key: validatingwebhookconfigurations.admissionregistration.k8s.io//of-group-member
+    source: {metadata: {annotations: {allotment.dev/access: access-2/3~ann}}}
+    copy: {}
+  - key: validatingwebhookconfigurations.admissionregistration.k8s.io//of-blocked-member
+    source: {metadata: {annotations: {allotment.dev/access: access-2/3~a/bo}}}
+    copy: {metadata: {annotations: {allotment.dev/access: access-2/ended}}}
+  - key: validatingwebhookconfigurations.admissionregistration.k8s.io//undeleted
+    source: {metadata: {annotations: {allotment.dev/access: unclaimed}}}
     copy: {}
   - key: mutatingwebhookconfigurations.admissionregistration.k8s.io//lowered
     source: {metadata: {annotations: {allotment.dev/access: access-2}}}
