@@ -9,6 +9,7 @@ mod leftovers;
 mod personal;
 mod previews;
 mod quotas;
+mod returning;
 mod roles;
 mod runs;
 mod snapshot_keys;
