@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
 
 use allotment_api::catalog::DELETION_CONFIRMATION;
 use allotment_api::catalog::Shoot;
@@ -21,7 +22,7 @@ use super::FIELD_MANAGER;
 use crate::contract::records::CLUSTER;
 use crate::providers::{KubeconfigSecret, RemoteClient};
 
-const CREDENTIAL_LIFETIME_SECS: i64 = 3600;
+pub(super) const CREDENTIAL_LIFETIME: Duration = Duration::from_secs(3600);
 
 /// A project namespace in a garden.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -126,7 +127,7 @@ impl Garden {
 
     pub(super) async fn admin_kubeconfig(&self, name: &str) -> kube::Result<String> {
         let request = json!({"apiVersion": "authentication.gardener.cloud/v1alpha1", "kind": "AdminKubeconfigRequest",
-            "spec": {"expirationSeconds": CREDENTIAL_LIFETIME_SECS}});
+            "spec": {"expirationSeconds": CREDENTIAL_LIFETIME.as_secs()}});
         let params = PostParams::default();
         let response: Value =
             with_timeout(self.shoots.create_subresource("adminkubeconfig", name, &params, &request)).await?;

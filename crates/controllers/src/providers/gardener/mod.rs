@@ -1,6 +1,7 @@
 //! The `gardener` provider: each Cluster has a Shoot, in the platform's own API or in another garden.
 
 mod configs;
+mod credentials;
 mod garden;
 mod shoots;
 
@@ -22,9 +23,9 @@ use kube::api::DynamicObject;
 use kube::core::DeserializeGuard;
 use kube::{Api, ResourceExt};
 use serde_json::json;
-use tokio::time::Instant;
 
 use self::configs::{GardenerConfigController, Offer};
+use self::credentials::CachedCredential;
 use self::garden::{Garden, Gardens};
 use self::shoots::{Fault, Located};
 use super::{AdminAccess, ClusterContext, Config, Health, Offers, Provider, ProviderError, RemoteClient, Removal};
@@ -34,8 +35,6 @@ use crate::instance::CurrentInstance;
 use crate::requests::cache::RequestsCache;
 
 const FIELD_MANAGER: &str = "allot-gardener";
-/// Time after which admin credentials are requested again, so that a rotated CA is noticed.
-const CREDENTIAL_REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 /// Interval for reading a Shoot, in case its watch has missed a deletion.
 const RESYNC_INTERVAL: Duration = Duration::from_secs(300);
 
@@ -58,7 +57,7 @@ struct Tracked {
     garden: Arc<Garden>,
     /// The parts of the status that change with the endpoint or the CA.
     fingerprint: serde_json::Value,
-    admin: Mutex<Option<(Instant, RemoteClient)>>,
+    admin: CachedCredential<RemoteClient>,
 }
 
 impl fmt::Debug for Gardener {
@@ -125,7 +124,7 @@ impl Gardener {
         let fingerprint = json!([status["seedName"], status["advertisedAddresses"], status["credentials"]]);
         let old = self.tracked.lock().ignore_poison().get(&context.uid).cloned();
         if old.is_none_or(|old| old.fingerprint != fingerprint || !Arc::ptr_eq(&old.garden, garden)) {
-            let tracked = Tracked { garden: garden.clone(), fingerprint, admin: Mutex::default() };
+            let tracked = Tracked { garden: garden.clone(), fingerprint, admin: CachedCredential::new() };
             self.tracked.lock().ignore_poison().insert(context.uid.clone(), Arc::new(tracked));
             self.cache.recheck_access(&ObjectKey::new(&context.namespace, &context.name));
         }
@@ -238,14 +237,10 @@ impl Provider for Gardener {
 
     async fn admin_access(&self, context: &ClusterContext) -> Result<AdminAccess, ProviderError> {
         let tracked = self.tracked.lock().ignore_poison().get(&context.uid).cloned();
-        let cached = tracked.as_ref().and_then(|tracked| tracked.admin.lock().ignore_poison().clone());
-        let (issued, remote) = match cached.filter(|(issued, _)| issued.elapsed() < CREDENTIAL_REFRESH_INTERVAL) {
-            Some(cached) => cached,
-            None => (Instant::now(), self.request_credentials(context).await?),
+        let remote = match tracked {
+            Some(tracked) => tracked.admin.get(self.request_credentials(context)).await?,
+            None => self.request_credentials(context).await?,
         };
-        if let Some(tracked) = tracked {
-            *tracked.admin.lock().ignore_poison() = Some((issued, remote.clone()));
-        }
         Ok(AdminAccess::foreign(remote.client, remote.endpoint))
     }
 }
