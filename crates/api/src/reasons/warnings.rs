@@ -7,8 +7,10 @@ string_enums! {
         ObjectNotAccepted,
         /// ClusterRequest or Cluster: the cluster's objects could not be checked against the version. Retry later.
         ObjectsNotChecked,
-        /// UserBlock: a webhook or a token Secret depends on the user's access, and would stop.
+        /// UserBlock, or deletion of an AccessRequest: a webhook or a token Secret depends on the access, and would stop.
         DependentStops,
+        /// UserBlock: a cluster still accepts the tokens that the user got from a group's access.
+        GroupAccessWorks,
     }
 }
 

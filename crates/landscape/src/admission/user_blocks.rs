@@ -1,13 +1,14 @@
-//! The admission plugin that checks a UserBlock against its team, and previews its effect.
+//! The admission plugin that checks a UserBlock against its team, and previews a block or a revocation.
 
 use std::sync::Arc;
 
 use allotment_admission::Denial;
+use allotment_admission::signed_texts::ACCESS_REQUESTS;
 use allotment_admission::warnings::bounded;
 use allotment_api::catalog;
 use allotment_api::names::GROUP;
 use allotment_api::tenancy::Role;
-use allotment_apiserver::server::{AdmissionRequest, InProcessAdmission};
+use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_core::access::people::describe_block;
 use allotment_core::requests::RequestIndex;
@@ -18,7 +19,7 @@ use allotment_machinery::json::Value;
 use allotment_macros::async_impl;
 use allotment_pki::login::block_name;
 
-use super::block_preview::preview;
+use super::block_preview::{preview_block, preview_revocation};
 use super::context::{Context, denial_error};
 use super::request_limits::{has_cluster_wide, name_of, writes_object};
 use crate::blocks::{PROJECTS, USER_BLOCKS};
@@ -29,10 +30,16 @@ pub(crate) struct UserBlocks(pub(crate) Arc<Context>);
 #[async_impl]
 impl InProcessAdmission for UserBlocks {
     fn covers(&self, group: &str, resource: &str, _namespace: &str) -> bool {
-        matches!((group, resource), (GROUP, USER_BLOCKS) | (catalog::GROUP, PROJECTS))
+        matches!((group, resource), (GROUP, USER_BLOCKS | ACCESS_REQUESTS) | (catalog::GROUP, PROJECTS))
     }
 
     async fn validate(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
+        if request.resource == ACCESS_REQUESTS {
+            if !request.dry_run || request.operation != AdmissionOperation::Delete {
+                return Ok(Vec::new());
+            }
+            return Ok(bounded(preview_revocation(&self.0, request.old).await, 0, ""));
+        }
         if !writes_object(request) {
             return Ok(Vec::new());
         }
@@ -55,7 +62,7 @@ impl InProcessAdmission for UserBlocks {
         if !request.dry_run {
             return Ok(Vec::new());
         }
-        Ok(bounded(preview(&self.0, request.namespace, user).await, 0, ""))
+        Ok(bounded(preview_block(&self.0, request.namespace, user).await, 0, ""))
     }
 }
 
