@@ -24,6 +24,7 @@ subjects:
 ---
 # These scripts adapt how kube-router writes its rules:
 # - It learns the address of a new Pod late. A dropped packet is sent again, where a rejected one would fail the Pod's first connection.
+# - It accepts every ping before it checks the policies. Without that rule, a ping needs a policy that allows all ports.
 # - Its rules for bridges would make the kernel load br_netfilter, which affects the whole machine. The Pod network has no bridge.
 # - Without root, a transaction must fit a socket's default buffer, which holds the rules of about 15 Pods.
 # - It only logs a failure, so the result is recorded for the readiness probe.
@@ -33,11 +34,16 @@ metadata:
   name: allot-network-policies
   namespace: kube-system
 data:
+  iptables: |
+    #!/bin/sh
+    export PATH=/usr/sbin:/usr/bin:/sbin:/bin
+    case "$*" in *" echo-request -j ACCEPT"*) exit 0 ;; esac
+    exec iptables "$@"
   iptables-restore: |
     #!/bin/sh
     export PATH=/usr/sbin:/usr/bin:/sbin:/bin
     case "$*" in *filter*) ;; *) exec iptables-restore "$@" ;; esac
-    sed '/^-A KUBE-POD-FW-/s/-j REJECT.*/-j DROP/; /^-A [^ ]* -m physdev /d' > /run/desired
+    sed '/^-A KUBE-POD-FW-/s/-j REJECT.*/-j DROP/; /^-A [^ ]* -m physdev /d; /^-A KUBE-NWPLCY-COMMON .*--icmp-type 8 /d' > /run/desired
     iptables-restore "$@" < /run/desired 2> /dev/null || {
         iptables-save -t filter > /run/current &&
             awk -f /opt/allot/split.awk /run/current /run/desired > /run/steps && iptables-restore --wait --noflush < /run/steps
@@ -85,7 +91,8 @@ spec:
   template:
     metadata:
       labels: {k8s-app: allot-network-policies}
-      annotations: {controlplane.allotment.dev/ca: "${TRUST_DIGEST}"}
+      # kube-router looks for its programs only when it starts, so a new script must replace the Pods.
+      annotations: {controlplane.allotment.dev/ca: "${TRUST_DIGEST}", controlplane.allotment.dev/scripts: "2"}
     spec:
       serviceAccountName: allot-network-policies
       priorityClassName: system-node-critical
