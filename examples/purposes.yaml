@@ -50,10 +50,9 @@ spec:
   traits:
   - trait: cluster.openmcp.cloud/workerless
     optional: true
-  # Tenants can own API groups, and reconcile the objects that other tenants create in them.
+  # Tenants can own API groups. To let a controller reconcile other tenants' objects, add its group with allNamespaces.
   tenantAPIGroups:
   - group: "*"
-    allNamespaces: true
   permissionCeiling:
   # Tenants have full access in their own namespaces, and can manage namespaces within their prefix.
   - apiGroups: ["*"]
@@ -79,6 +78,7 @@ metadata:
   annotations:
     allotment.dev/max-requests-per-namespace: "20"
     allotment.dev/deny-node-ports: "true"
+    allotment.dev/deny-prefixed-crds: "true"
 spec:
   description: For applications
   dedicated: false
@@ -86,7 +86,8 @@ spec:
   traits:
   - trait: kubernetes.io/apis/compute
     optional: true
-  # Tenants have full access in their own namespaces, and can manage namespaces and CRDs within their prefix.
+  # Tenants have full access in their own namespaces, and can manage namespaces within their prefix. The annotation
+  # limits their CRDs with that prefix to logical clusters.
   permissionCeiling:
   - apiGroups: ["*"]
     resources: ["*"]

@@ -7,6 +7,7 @@ use allotment_api::requests::{
     AccessPolicySpec, AccessRequest, AccessRequestSpec, CeilingRule, CeilingScope, ClusterProviderSpec, ClusterRequest,
     ClusterRequestSpec, ClusterSpec, Permission, Profile, PurposeSpec, TraitEquivalenceSpec,
 };
+use allotment_core::access::prefix_policy::{DENY_POD_SECURITY_LABELS, DENY_PREFIXED_CRDS};
 use allotment_core::access::{DENY_NODE_PORTS, exceeded_ceiling};
 use allotment_core::providers::PackageRef;
 use allotment_core::requests::{
@@ -94,7 +95,7 @@ pub(crate) fn annotations(request: &Request<'_>, report: &mut Report) {
     let flags: &[&str] = match request.kind {
         "Purpose" => {
             check(MAX_REQUESTS_PER_NAMESPACE, is_limit, "must be a whole number, or \"unlimited\"");
-            &[OPERATOR_CREATED, DENY_NODE_PORTS]
+            &[OPERATOR_CREATED, DENY_NODE_PORTS, DENY_POD_SECURITY_LABELS, DENY_PREFIXED_CRDS]
         }
         "ClusterRequest" => &[DELETE_RELEASED, SKIP_IDLE_GRACE],
         _ => &[],

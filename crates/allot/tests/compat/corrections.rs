@@ -101,6 +101,18 @@ pub(crate) fn remove_compute_trait(route: &mut Value) {
     }
 }
 
+/// Takes `allNamespaces` from the recorded Purpose `onboarding`, as its migration does.
+pub(crate) fn narrow_onboarding(route: &mut Value) {
+    let items = route.pointer_mut("/body/items").and_then(Value::as_array_mut).into_iter().flatten();
+    for purpose in items.filter(|item| item["kind"] == "Purpose" && item["metadata"]["name"] == "onboarding") {
+        let rule = purpose.pointer_mut("/spec/tenantAPIGroups/0").and_then(Value::as_object_mut);
+        if rule.and_then(|rule| rule.remove("allNamespaces")).is_some() {
+            purpose["metadata"]["generation"] = 2.into();
+            purpose["status"]["observedGeneration"] = 2.into();
+        }
+    }
+}
+
 /// Accepts any ID and times of the platform's instance, which each restore renews.
 pub(crate) fn ignore_instance(route: &mut Value) {
     let items = route.pointer_mut("/body/items").and_then(Value::as_array_mut).into_iter().flatten();

@@ -8,7 +8,9 @@ use kube::api::PostParams;
 use kube::{Api, Client};
 use serde_json::{Value, json};
 
-use crate::corrections::{correct_cluster_health, correct_etcd_versions, ignore_instance, remove_compute_trait};
+use crate::corrections::{
+    correct_cluster_health, correct_etcd_versions, ignore_instance, narrow_onboarding, remove_compute_trait,
+};
 use crate::fixture::Fixture;
 use crate::superset::check_superset;
 
@@ -20,6 +22,7 @@ pub(crate) async fn assert_routes(fixture: &Fixture, file: &str) {
     routes.iter_mut().for_each(correct_cluster_health);
     routes.iter_mut().for_each(remove_compute_trait);
     routes.iter_mut().for_each(ignore_instance);
+    routes.iter_mut().for_each(narrow_onboarding);
     let clients = clients(fixture, &routes).await;
     for route in &routes {
         // A controller may report another status for a moment after it starts.

@@ -186,6 +186,35 @@ async fn logical_cluster_confines_the_owner_of_a_group_and_its_neighbors() {
 }
 
 #[tokio::test]
+async fn onboarding_opens_other_tenants_objects_only_to_the_groups_of_before_an_upgrade() {
+    kube_apiserver_in_soak!();
+    let env = TestEnv::new();
+    let server = Server::start(&env).await;
+    let fixture = Fixture::new(&env, "onboarding").await;
+    fixture.admin.can(Create, &fixture.request("bar", &[])).await;
+    fixture.access(&fixture.admin, "bar", "bar", json!([])).await;
+    fixture.jane.can(Create, &fixture.request("foo", &[GROUP])).await;
+    let spec = json!({"requestRef": {"name": "foo"}, "permissions": [{"rules": [group_rule()]}]});
+    fixture.access(&fixture.jane, "foo", "foo", json!([{"namespace": "foo-a", "rules": [group_rule()]}])).await;
+    let wide = object(API_VERSION, "AccessRequest", "team/wide", spec);
+    fixture.jane.can(Create, &wide).await;
+    fixture.wait_for_status(&wide, "ExceedsCeiling", "set allNamespaces").await;
+
+    // This is the state that release 0.5 leaves.
+    fixture.permit(json!([{"group": "*", "allNamespaces": true}])).await;
+    let marker = json!({"apiVersion": "v1", "kind": "ConfigMap",
+        "metadata": {"name": "landscape-made", "namespace": "allot-system"}});
+    fixture.admin.can(Merge(json!({"data": {"migration": null}})), &marker).await;
+    server.interrupt().await;
+
+    let _server = Server::start(&env).await;
+    let narrowed = json!([{"group": "*"}, {"group": GROUP, "allNamespaces": true}]);
+    let purpose = object(API_VERSION, "Purpose", "onboarding", json!({}));
+    let admin = User(client(&env.kubeconfig()).await);
+    admin.wait_for(&purpose, |it| it["spec"]["tenantAPIGroups"] == narrowed).await;
+}
+
+#[tokio::test]
 #[ignore = "needs kube-apiserver"]
 async fn kube_apiserver_confines_the_owner_of_a_group_and_its_neighbors() {
     embedded_only!("the imported cluster is a kube-apiserver in both modes");

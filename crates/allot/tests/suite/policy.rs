@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest};
-use allotment_core::access::prefix_policy::{Policy, enforced_stamp, probe, table};
+use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest, Purpose};
+use allotment_core::access::prefix_policy::{DENY_PREFIXED_CRDS, Policy, enforced_stamp, probe, table};
 use allotment_core::access::{DENY_NODE_PORTS, NamesAllowed, names_allowed};
 use allotment_core::requests::{Object, RequestIndex, owns};
 use allotment_core::write::ObjectKey;
@@ -274,6 +274,15 @@ async fn check_create_and_patch<K>(
     all.delete(&name, &delete_params).await.expect("delete succeeds");
 }
 
+/// Returns a CRD whose name starts with `plural`, and ends with its group.
+fn crd_named(plural: &str) -> CustomResourceDefinition {
+    let crd = json!({
+        "metadata": {"name": format!("{plural}.example.com")}, "spec": {"group": "example.com", "scope": "Cluster",
+            "names": {"plural": plural, "kind": "Widget"}, "versions": [{"name": "v1", "served": true, "storage": true,
+                "schema": {"openAPIV3Schema": {"type": "object"}}}]}});
+    serde_json::from_value(crd).expect("a CRD")
+}
+
 /// Dry-runs every kind of write with `name`. Returns each operation's label and status code.
 async fn try_writes(caller: &Client, name: &str) -> Vec<(&'static str, u16)> {
     let (dry, change) = (PostParams { dry_run: true, ..PostParams::default() }, PatchParams::default().dry_run());
@@ -285,12 +294,7 @@ async fn try_writes(caller: &Client, name: &str) -> Vec<(&'static str, u16)> {
     let role =
         |metadata: Value| serde_json::from_value::<ClusterRole>(json!({"metadata": metadata})).expect("a valid object");
     let (namespaces, roles) = (Api::<Namespace>::all(caller.clone()), Api::<ClusterRole>::all(caller.clone()));
-    // A CRD's name ends with its group.
-    let crd: CustomResourceDefinition = serde_json::from_value(json!({
-        "metadata": {"name": format!("{name}.example.com")}, "spec": {"group": "example.com", "scope": "Cluster",
-            "names": {"plural": name, "kind": "Widget"}, "versions": [{"name": "v1", "served": true, "storage": true,
-                "schema": {"openAPIV3Schema": {"type": "object"}}}]}}))
-    .expect("a CRD");
+    let crd = crd_named(name);
     let crds = Api::<CustomResourceDefinition>::all(caller.clone());
     let current = namespaces.get(name).await.expect("the object exists");
     let finalize = http::Request::put(format!("/api/v1/namespaces/{name}/finalize?dryRun=All"))
@@ -455,4 +459,75 @@ async fn policy_gives_tenants_no_node_ports() {
         let patch = Patch::Merge(json!({"spec": spec}));
         assert_eq!(code(services.patch("given", &PatchParams::default(), &patch).await), expected, "{spec}");
     }
+}
+
+#[tokio::test]
+async fn shipped_purpose_gives_tenants_no_crds_and_no_lower_pod_security() {
+    const ENFORCE: &str = "pod-security.kubernetes.io/enforce";
+    const VERSION: &str = "pod-security.kubernetes.io/enforce-version";
+    let env = TestEnv::new();
+    let _server = Server::start(&env).await;
+    let admin = client(&env.kubeconfig()).await;
+    let (tenant, controller) = (CALLERS[0], CALLERS[9]);
+    let binding = |users: &[&str]| {
+        let subjects = Vec::from_iter(users.iter().map(|name| json!({"kind": "User", "name": name})));
+        json!({"metadata": {"name": "all"}, "subjects": subjects,
+            "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "cluster-admin"}})
+    };
+    create(&Api::<ClusterRoleBinding>::all(admin.clone()), binding(&[tenant, controller])).await;
+    for name in ["foo-app", "other"] {
+        let metadata = json!({"name": name, "labels": {ENFORCE: "baseline"}});
+        create(&Api::<Namespace>::all(admin.clone()), json!({"metadata": metadata})).await;
+        create(&Api::<RoleBinding>::namespaced(admin.clone(), name), binding(&["alice"])).await;
+    }
+    let old_crd = "foo-olds.example.com";
+    create(&Api::<CustomResourceDefinition>::all(admin.clone()), json!(crd_named("foo-olds"))).await;
+    wait_for(&Api::all(admin.clone()), old_crd, |crd| is_crd_established().matches_object(Some(crd))).await;
+
+    let mut workload = wait_for(&Api::<Purpose>::all(admin.clone()), "workload", |_| true).await;
+    workload.metadata.name = Some("w".to_owned());
+    let mut index = index();
+    index.apply(Object::Purpose(Arc::new(workload)));
+    let table = table(&index, &ObjectKey::new("n", "c"), "here").table().expect("the Cluster is shared");
+    for object in (Policy { table: &table, stamp: "first", holder: "test" }).objects() {
+        apply(&admin, &object).await;
+    }
+    wait_for_enforcement(&admin, "first").await;
+
+    let kubeconfig = std::fs::read_to_string(env.kubeconfig()).expect("a kubeconfig");
+    let (dry, dry_patch) = (PostParams { dry_run: true, ..PostParams::default() }, PatchParams::default().dry_run());
+    for (user, name, labels, expected) in [
+        (tenant, "foo-app", json!({"team": "a", "pod-security.kubernetes.io/warn": "baseline"}), 200),
+        (tenant, "foo-app", json!({ENFORCE: "restricted", VERSION: "latest"}), 200),
+        (tenant, "foo-app", json!({ENFORCE: "privileged"}), 403),
+        (tenant, "foo-app", json!({ENFORCE: null}), 403),
+        (tenant, "foo-app", json!({VERSION: "v1.0"}), 403),
+        ("alice", "foo-app", json!({"team": "a"}), 200),
+        ("alice", "foo-app", json!({ENFORCE: "privileged"}), 403),
+        ("alice", "other", json!({ENFORCE: "privileged"}), 200),
+        (controller, "foo-app", json!({ENFORCE: "privileged"}), 200),
+    ] {
+        let namespaces = Api::<Namespace>::all(impersonate(&kubeconfig, user).await);
+        retry_forbidden(|| namespaces.get(name)).await;
+        let patch = Patch::Merge(json!({"metadata": {"labels": labels}}));
+        match namespaces.patch(name, &dry_patch, &patch).await {
+            Err(error) if expected == 403 => assert!(error.to_string().contains("only to restricted"), "{error}"),
+            result => assert_eq!(code(result), expected, "{user} in {name}: {labels}"),
+        }
+    }
+    let as_tenant = impersonate(&kubeconfig, tenant).await;
+    for (labels, expected) in [(json!({}), 200), (json!({ENFORCE: "baseline"}), 403)] {
+        let namespace = decode::<Namespace>(json!({"metadata": {"name": "foo-new", "labels": labels}}));
+        assert_eq!(code(Api::<Namespace>::all(as_tenant.clone()).create(&dry, &namespace).await), expected, "{labels}");
+    }
+
+    let crds = Api::<CustomResourceDefinition>::all(as_tenant);
+    let denial = crds.create(&dry, &crd_named("foo-news")).await.expect_err("the tenant owns no group");
+    assert!(denial.to_string().contains(DENY_PREFIXED_CRDS), "{denial}");
+    for (patch, expected) in
+        [(json!({"metadata": {"labels": {"a": "b"}}}), 200), (json!({"spec": {"names": {"shortNames": ["o"]}}}), 403)]
+    {
+        assert_eq!(code(crds.patch(old_crd, &dry_patch, &Patch::Merge(&patch)).await), expected, "{patch}");
+    }
+    assert_eq!(code(crds.delete(old_crd, &DeleteParams::default()).await), 200);
 }

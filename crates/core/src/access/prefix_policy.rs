@@ -7,7 +7,7 @@
 //!
 //! # Guarantees
 //! - Only ServiceAccounts are restricted to a prefix. Nodes, certificate users and administrators are not tenants.
-//!   The optional rule for node ports covers all callers (see `node_ports`).
+//!   The optional rules for node ports and Pod Security labels cover all callers (see `node_ports` and `withheld`).
 //! - An AccessRequest identity that is missing from the table cannot write cluster-scoped objects.
 //! - The policy rejects a [`probe`] with its [`Policy::stamp`]. Permissions are granted only after the probed server
 //!   enforces the latest table. Other replicas may enforce an older table, which is safe because they reject unknown
@@ -25,6 +25,8 @@
 //! - Nothing is enforced while the policy or binding is missing. A controller watches and restores both.
 //! - Expressions and messages are stored in target clusters. Changing them changes every installed policy.
 
+mod withheld;
+
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
@@ -36,6 +38,8 @@ use super::prefix_table::ANY;
 pub use super::prefix_table::{CapacityError, Isolation, MAX_IDENTITIES_PER_TENANT, Table, table};
 use super::{crd_names, node_ports, rbac_isolation};
 use crate::api_groups;
+pub(super) use withheld::Withheld;
+pub use withheld::{DENY_POD_SECURITY_LABELS, DENY_PREFIXED_CRDS};
 
 /// The name of the policy, its binding and the dry-run Namespace of the [`probe`].
 pub const POLICY_NAME: &str = "allotment-prefixes";
@@ -79,6 +83,17 @@ impl Policy<'_> {
         let mut condition = format!("({IS_SERVICE_ACCOUNT}) || ({})", is_probe());
         let mut variables = self.variables();
         let mut validations = validations(self.stamp, maps(&self.table.groups).len());
+        if self.table.withheld.prefixed_crds {
+            validations.push(withheld::crd_validation(!self.table.groups.is_empty()));
+        }
+        if self.table.withheld.pod_security_labels {
+            // A Role can let any user update its Namespace, but not create one.
+            condition += &format!(" || (request.operation == 'UPDATE' && {})", withheld::IS_NAMESPACE);
+            let prefix = "string(variables.name).substring(0, variables.name.indexOf('-') + 1)";
+            variables.push(json!({"name": "namePrefix", "expression": prefix}));
+            let tenant = look_up("tenants", maps(&self.table.tenants).len(), "variables.namePrefix");
+            validations.push(withheld::pod_security_validation(&tenant));
+        }
         if !self.table.allows_node_ports {
             let is_service = node_ports::IS_SERVICE;
             rules.push(node_ports::resource_rule());
@@ -302,8 +317,9 @@ mod tests {
             assert!(table.bytes() <= MAX_TABLE_BYTES, "{} bytes for {} entries", table.bytes(), table.len());
 
             // The rule for node ports adds a validation, and lengthens each of the others.
-            for (allows_node_ports, max_overhead) in [(true, 10 * 1024), (false, 16 * 1024)] {
+            for (allows_node_ports, max_overhead) in [(true, 16 * 1024), (false, 22 * 1024)] {
                 let mut table = table.clone();
+                table.withheld = Withheld { prefixed_crds: true, pod_security_labels: true };
                 table.allows_node_ports = allows_node_ports;
                 let [policy, _] = Policy { table: &table, stamp: "s", holder: "h" }.objects();
                 let overhead = policy.to_string().len().saturating_sub(table.bytes());

@@ -15,7 +15,7 @@ use super::decide::is_granted;
 use super::interception::asks_for_webhooks;
 use super::names::{NamesAllowed, is_enforced, names_for_access_request};
 use super::node_ports;
-use super::prefix_policy::{MAX_TABLE_BYTES, entry, maps};
+use super::prefix_policy::{MAX_TABLE_BYTES, Withheld, entry, maps};
 use super::remote_objects::object_name;
 use crate::api_groups::GroupOwners;
 use crate::requests::RequestIndex;
@@ -61,6 +61,7 @@ pub struct Table {
     pub(super) groups: BTreeMap<String, String>,
     /// Whether the Purposes let tenants take node ports.
     pub(super) allows_node_ports: bool,
+    pub(super) withheld: Withheld,
     /// The ServiceAccounts that did not fit.
     omitted: BTreeMap<String, CapacityError>,
     /// The ServiceAccounts whose permission to write webhooks relies on the policy.
@@ -106,6 +107,7 @@ impl Table {
             && self.accounts == other.accounts
             && self.groups == other.groups
             && self.allows_node_ports == other.allows_node_ports
+            && self.withheld == other.withheld
     }
 
     /// Checks that the AccessRequest's identity can be granted permissions once the table is enforced.
@@ -174,7 +176,8 @@ fn shared_table(index: &RequestIndex, cluster: &Cluster, cluster_uid: &str) -> T
     let tenants = tenants.map(|tenant| (tenant.prefix.clone(), format!("{}/{}", tenant.namespace, tenant.name)));
     let allows_node_ports = node_ports::are_allowed(index, cluster);
     let groups = GroupOwners::of(index, cluster).entries();
-    let mut table = Table { tenants: tenants.collect(), groups, allows_node_ports, ..Table::default() };
+    let withheld = Withheld::of(index, cluster);
+    let mut table = Table { tenants: tenants.collect(), groups, allows_node_ports, withheld, ..Table::default() };
     let active: BTreeSet<_> = index.access_keys.live.get(cluster_uid).into_iter().flatten().collect();
     let active = active.into_iter().filter_map(|key| index.access.get(key));
     let mut identities = Vec::new();

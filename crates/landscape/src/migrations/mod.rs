@@ -3,6 +3,7 @@
 //! The leader migrates before it starts the controllers. By then the store has a format that earlier releases refuse, so
 //! none of them can write an old form again. A crash repeats the migration, so each step must be safe to repeat.
 
+mod api_groups;
 mod purposes;
 mod shared_files;
 
@@ -29,6 +30,7 @@ pub(crate) async fn run(client: &Client, manager: &str) -> Result<(), LandscapeE
     }
 
     purposes::add_limits(client, manager).await?;
+    api_groups::narrow(client, manager).await?;
     shared_files::mark(client, manager).await?;
 
     let params = PatchParams { field_manager: Some(manager.to_owned()), ..PatchParams::default() };
