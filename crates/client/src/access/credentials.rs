@@ -16,6 +16,7 @@ use crate::calls::errors;
 use crate::calls::wait::{self, Deadline, WaitStatus};
 use crate::clusters::request_status;
 use crate::connection::{self, PlatformClient};
+use crate::hosts::opening::note_withdrawals;
 
 /// Waits until the AccessRequest is granted or denied. Fails with `Code::Denied` if its ClusterRequest is denied.
 pub fn wait_for_decision<'a>(
@@ -28,10 +29,14 @@ pub fn wait_for_decision<'a>(
     Box::pin(async move {
         let api = Api::<AccessRequest>::namespaced(platform.client.clone(), namespace);
         let inspect = async |access: &AccessRequest| denied_target(platform, access).await.map(|_| WaitStatus::Done);
-        let access = wait::until_with(api, name, deadline, readiness, inspect).await.map_err(|failure| Failure {
-            error: failure.error.context(format!("AccessRequest {namespace}/{name}")),
-            ..failure
-        })?;
+        let access = match wait::until_with(api, name, deadline, readiness, inspect).await {
+            Ok(access) => access,
+            Err(failure) => {
+                note_withdrawals(platform).await;
+                let error = failure.error.context(format!("AccessRequest {namespace}/{name}"));
+                return Err(Failure { error, ..failure });
+            }
+        };
         if let Some(request) = denied_target(platform, &access).await {
             request_status::check_not_denied(&request)?;
         }

@@ -30,6 +30,8 @@ use crate::connection::PlatformClient;
 /// The time in which the platform notices that another person has access.
 const OPENING_TIMEOUT: Duration = Duration::from_secs(5);
 const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(60);
+/// The time that a command which has already failed spends on finding the cause.
+const EXPLANATION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The hosts that a command is about to open to tenants.
 pub struct Opening {
@@ -109,6 +111,16 @@ pub(super) fn withdrawal_status(host: &HostConfig) -> WaitStatus {
     }
     let cause = HostSummary::new(host).withdrawing.map(|check| format!("; {}", check.message)).unwrap_or_default();
     WaitStatus::Pending(format!("waiting for host {} to withdraw its owner's freedoms{cause}", host.name_any()))
+}
+
+/// Prints what each withdrawal waits for. An AccessRequest does not say that, because other teams can read its status.
+pub(crate) async fn note_withdrawals(platform: &PlatformClient) {
+    let hosts = tokio::time::timeout(EXPLANATION_TIMEOUT, owners_hosts(platform)).await.unwrap_or_default();
+    for host in &hosts {
+        if let Some(check) = HostSummary::new(host).withdrawing {
+            platform.note(&format!("On host {}, {}.", host.name_any(), check.message));
+        }
+    }
 }
 
 /// Returns what access for another person would expose. It is empty unless a host serves only its owner.

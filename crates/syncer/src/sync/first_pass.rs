@@ -5,13 +5,16 @@
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
+use allotment_api::hosts::Freedom;
 use allotment_framework::ObjectKey;
 use allotment_machinery::sync::IgnorePoison as _;
-use allotment_workloads::{Kind, is_finished};
+use allotment_workloads::{Kind, Object, is_finished};
 
 use super::traffic::ROUTE_KINDS;
 use super::{Syncer, Work};
+use crate::names::{Source, VirtualCluster};
 use crate::policy::registry::withdrawn_image;
+use crate::translate::mounts::claims_of;
 use crate::views::Pod;
 
 /// The keys of one cluster's work that has not succeeded yet. It is `None` once the pass has ended.
@@ -73,8 +76,8 @@ impl Syncer {
         if let Some(state) = states.iter().find(|state| !state.first_pass.has_ended()) {
             return Some(format!("the objects of Cluster {} are being updated", state.cluster.key));
         }
-        if let Some(state) = states.iter().find(|state| self.runs_withdrawn_image(&state.cluster.namespace)) {
-            return Some(format!("the Pods of Cluster {} with images of the registry are stopping", state.cluster.key));
+        if let Some(message) = states.iter().find_map(|state| self.find_stopping_pod(&state.cluster)) {
+            return Some(message);
         }
         // After a restart, the syncer gets its clusters one by one.
         let namespaces = self.cache.list(Kind::Namespace, "", usize::MAX);
@@ -83,9 +86,31 @@ impl Syncer {
         Some(format!("the host's namespace {unknown} has Pods of a cluster that the platform does not serve yet"))
     }
 
-    fn runs_withdrawn_image(&self, namespace: &str) -> bool {
-        let pods = self.cache.list(Kind::Pod, namespace, usize::MAX);
-        pods.iter().any(|pod| !is_finished(pod) && withdrawn_image(&self.connection.settings, Pod(pod)).is_some())
+    /// Describes a Pod that still uses a withdrawn freedom. A kubelet may not shorten a grace period that has begun.
+    fn find_stopping_pod(&self, cluster: &VirtualCluster) -> Option<String> {
+        let copies = self.cache.list(Kind::Pod, &cluster.namespace, usize::MAX);
+        let (copy, freedom) = copies.iter().find_map(|copy| Some((copy, self.withdrawn_freedom(copy)?)))?;
+
+        let name = match Source::of_copy(copy) {
+            Some(source) => format!("{}/{}", source.namespace, source.name),
+            None => copy.name().to_owned(),
+        };
+        Some(format!(
+            "Pod {name} of Cluster {} uses the freedom `{freedom}`, and has not stopped yet; wait for the end of its \
+             grace period, or end its processes with `kubectl exec`",
+            cluster.key
+        ))
+    }
+
+    fn withdrawn_freedom(&self, copy: &Object) -> Option<Freedom> {
+        let settings = &self.connection.settings;
+        if is_finished(copy) {
+            return None;
+        }
+        if !settings.allows(Freedom::Mounts) && claims_of(copy).next().is_some() {
+            return Some(Freedom::Mounts);
+        }
+        withdrawn_image(settings, Pod(copy)).map(|_| Freedom::Registry)
     }
 }
 

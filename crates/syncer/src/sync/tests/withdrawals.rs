@@ -83,10 +83,37 @@ async fn withdrawal_waits_for_the_pods_of_the_registry() {
     drop(syncer);
     let _syncer = restart(&mut fixture, OPENED, None).await;
     assert!(host.get(Kind::Pod, &namespace("v-busy"), &name).await.unwrap().unwrap().is_terminating());
-    assert!(fixture.syncer.find_outdated().unwrap().contains("registry"));
+    assert!(fixture.syncer.find_outdated().unwrap().starts_with("Pod default/a of Cluster"));
+    assert!(fixture.syncer.find_outdated().unwrap().contains("`registry`"));
     host.send(Method::PATCH, &path, Some(parse("metadata: {finalizers: null}"))).await.unwrap();
     sleep(SETTLE).await;
     assert_eq!(fixture.syncer.find_outdated(), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn withdrawal_names_the_terminating_pod_that_has_a_mount() {
+    let mut fixture = Fixture::without_clusters(1 << 30, "9").await;
+    let syncer = restart(&mut fixture, "{}", None).await;
+    fixture.create_pod("v-busy", "first", 0).await;
+    sleep(SETTLE * 2).await;
+    drop(syncer);
+
+    // This host has no nodes that could attach a directory, so the test writes the copy.
+    let host = fixture.api("host");
+    let name = Source::new(Kind::Pod, "default", "first").copy_name();
+    let mut copy = host.get(Kind::Pod, &namespace("v-busy"), &name).await.unwrap().unwrap().to_value();
+    host.delete(Kind::Pod, &Object::new(copy.clone()), Some(0)).await.unwrap();
+    copy.take_field("metadata.resourceVersion");
+    copy.set("metadata.finalizers", parse("[example.com/slow]"));
+    copy.set("spec.volumes", parse("[{name: src, persistentVolumeClaim: {claimName: mount.src}}]"));
+    copy.set("spec.containers", parse("[{name: main, image: app}]"));
+    copy.take_field("spec.initContainers");
+    let copy = host.create(Kind::Pod, copy).await.unwrap();
+    host.delete(Kind::Pod, &copy, None).await.unwrap();
+
+    let _syncer = restart(&mut fixture, OPENED, None).await;
+    let message = fixture.syncer.find_outdated().unwrap();
+    assert!(message.starts_with("Pod default/first of Cluster") && message.contains("`mounts`"), "{message}");
 }
 
 #[tokio::test(start_paused = true)]
