@@ -344,6 +344,14 @@ spec:
                 - restricted
                 nullable: true
                 type: string
+              preloadedImages:
+                description: Images that every cluster may run from a node without a pull. A final `*` matches the rest of a full name, such as `docker.io/library/*`. A host with tenants pulls all others for each container, so that private images stay private.
+                items:
+                  maxLength: 512
+                  minLength: 1
+                  type: string
+                maxItems: 64
+                type: array
               providerRef:
                 description: Name of the ClusterProvider that uses this ProviderConfig.
                 maxLength: 253

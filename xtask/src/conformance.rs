@@ -249,7 +249,7 @@ fn create_cluster_with_nodes(binary: &Path, platform: &Server) -> Result<PathBuf
 fn create_virtual_cluster(binary: &Path, platform: &Server, host: &Path) -> Result<PathBuf> {
     let kubeconfig = platform.dir.path().join("virtual");
     let command = |program: &Path, arguments: &str| client(platform, program, arguments);
-    output(command(binary, "create host node --storage-class= --host-kubeconfig").arg(host))?;
+    output(command(binary, "create host node --storage-class= --preloaded-image=* --host-kubeconfig").arg(host))?;
     // Some tests fill the node with Pods, create hundreds of Services and ConfigMaps, or need opt-in resources.
     let quota = json!({
         "pods": 110, "count/pods": 1000, "secrets": 1000, "configmaps": 1000, "services": 500, "services.nodeports": 50,

@@ -43,6 +43,10 @@ pub const HAS_VOLUMES: &str = "virtual.allotment.dev/has-volumes";
 pub const URLS: &str = "virtual.allotment.dev/urls";
 /// Annotation on a virtual Cluster: a JSON list of the [`InactiveObject`]s that a change of the host could publish.
 pub const INACTIVE: &str = "virtual.allotment.dev/inactive";
+/// Annotation on each object that the syncer writes to a host: the UID of its Cluster.
+pub const CLUSTER_UID: &str = "virtual.allotment.dev/cluster-uid";
+/// Annotation on a copy on a host: `KIND/NAMESPACE/NAME` of the object in the virtual cluster.
+pub const SOURCE: &str = "virtual.allotment.dev/source";
 /// Annotation on an Ingress or a route from a snapshot: the host names that it had there, separated by spaces.
 pub const SOURCE_HOST_NAMES: &str = "virtual.allotment.dev/source-host-names";
 
@@ -115,6 +119,11 @@ pub struct HostConfigSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(min = 1, max = 253)))]
     pub image_pull_secrets: Vec<String>,
+    /// Images that every cluster may run from a node without a pull. A final `*` matches the rest of a full name, such as
+    /// `docker.io/library/*`. A host with tenants pulls all others for each container, so that private images stay private.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(min = 1, max = 512)))]
+    pub preloaded_images: Vec<String>,
     /// Services of the host that appear in clusters.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]

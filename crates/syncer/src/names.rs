@@ -1,5 +1,6 @@
 //! The names, labels and marks of objects on a host.
 
+pub(crate) use allotment_api::hosts::{CLUSTER_UID, SOURCE};
 use allotment_controllers::providers::ClusterContext;
 pub(crate) use allotment_controllers::providers::host_name::digest;
 use allotment_controllers::providers::host_name::{MAX_STEM, hashed};
@@ -19,15 +20,12 @@ pub(crate) const PLATFORM: &str = "virtual.allotment.dev/platform";
 pub(crate) const HOST: &str = "virtual.allotment.dev/host";
 /// Label on a Pod: its namespace in the virtual cluster.
 pub(crate) const NAMESPACE: &str = "virtual.allotment.dev/namespace";
-/// Annotation: the UID of the Cluster.
-pub(crate) const CLUSTER_UID: &str = "virtual.allotment.dev/cluster-uid";
 /// Annotations on a namespace: `NAMESPACE/NAME` of the Cluster, and the ID of its data.
 pub(crate) const CLUSTER: &str = "virtual.allotment.dev/cluster";
 pub(crate) const CLUSTER_ID: &str = "virtual.allotment.dev/cluster-id";
 /// Annotation on a namespace or a claim whose source is gone: the time until which its volumes are kept.
 pub(crate) const DELETE_AFTER: &str = "virtual.allotment.dev/delete-after";
-/// Annotations: the [`Source`] of a copy, and its UID.
-pub(crate) const SOURCE: &str = "virtual.allotment.dev/source";
+/// Annotation: the UID of a copy's [`Source`].
 pub(crate) const SOURCE_UID: &str = "virtual.allotment.dev/source-uid";
 /// Annotation: a digest of the desired state, which reveals that a field was removed from it.
 pub(crate) const DIGEST: &str = "virtual.allotment.dev/digest";

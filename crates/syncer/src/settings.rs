@@ -16,6 +16,7 @@ use allotment_api::nodes::Mount;
 use allotment_api::reasons::HostCondition;
 use allotment_api::tenancy::Quota;
 use allotment_apiserver::is_quota_resource;
+use allotment_core::loaded_images::ImageName;
 use allotment_core::nodes::pins;
 use allotment_machinery::duration::parse_flag;
 use allotment_machinery::field::{FieldError, Path};
@@ -73,6 +74,7 @@ pub(crate) struct Settings {
     pub(crate) resource_policy: ResourcePolicy,
     pub(crate) max_drain_delay: Duration,
     pub(crate) image_pull_secrets: Vec<String>,
+    pub(crate) preloaded_images: Vec<String>,
     pub(crate) shared_services: Vec<SharedService>,
     pub(crate) pod_security: &'static str,
     pub(crate) node_selector: Map,
@@ -114,6 +116,7 @@ impl Settings {
             resource_policy,
             max_drain_delay: spec.max_drain_delay.as_deref().and_then(parse_flag).unwrap_or(DEFAULT_DRAIN_DELAY),
             image_pull_secrets: spec.image_pull_secrets.clone(),
+            preloaded_images: spec.preloaded_images.clone(),
             shared_services: spec.shared_services.clone(),
             pod_security: match spec.pod_security {
                 Some(PodSecurityLevel::Restricted) => "restricted",
@@ -276,6 +279,11 @@ pub fn validate_config(name: &str, spec: &HostConfigSpec) -> Vec<FieldError> {
     }
     for (index, name) in spec.image_pull_secrets.iter().enumerate() {
         check(root.child("imagePullSecrets").index(index), name, dns1123_subdomain(name));
+    }
+    for (index, pattern) in spec.preloaded_images.iter().enumerate() {
+        let is_valid = pattern.ends_with('*') || ImageName::parse(pattern).is_ok();
+        let problem = unless(is_valid, "must be the name of an image, or the start of a full name and *");
+        check(root.child("preloadedImages").index(index), pattern, problem);
     }
     for (index, service) in spec.shared_services.iter().enumerate() {
         let path = root.child("sharedServices").index(index);

@@ -125,6 +125,9 @@ pub(crate) struct HostAdd {
     /// Secret in the namespace allot-planes with which the host pulls every Pod's images (repeatable). '' removes all
     #[arg(long = "image-pull-secret", value_name = "NAME")]
     pub(crate) image_pull_secrets: Vec<String>,
+    /// Image on the nodes that every cluster may run without a pull, or a prefix with * (repeatable). '' removes all
+    #[arg(long = "preloaded-image", value_name = "IMAGE")]
+    pub(crate) preloaded_images: Vec<String>,
     /// Service of the host to add to every cluster (repeatable)
     #[arg(long = "shared-service", value_name = "NAMESPACE/NAME", value_parser = namespaced)]
     pub(crate) shared_services: Vec<(String, String)>,
@@ -199,7 +202,7 @@ pub(crate) struct TrafficFlags {
     /// Node ports for each cluster
     #[arg(long, value_name = "N")]
     pub(crate) node_ports: Option<u32>,
-    /// Publish the inactive objects of existing clusters, instead of listing them and stopping. For `local`, also set up this machine without asking
+    /// Publish inactive objects and stop the Pods that lose a freedom, instead of listing them and failing. For `local`, also set up this machine without asking
     #[arg(long)]
     pub(crate) yes: bool,
 }

@@ -140,6 +140,8 @@ fn settings(arguments: &HostAdd) -> Settings {
         transfer_image: it.transfer_image,
         storage_classes: it.storage_classes,
         image_pull_secrets: it.image_pull_secrets,
+        preloaded_images: it.preloaded_images,
+        stops_pods: yes,
         shared_services: it.shared_services,
         traffic: Traffic {
             domain,

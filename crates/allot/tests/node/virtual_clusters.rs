@@ -18,7 +18,7 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::harness::{ALLOT, Kubectl, ROOT};
+use crate::harness::{ALLOT, Kubectl, ROOT, import_image};
 use crate::helm;
 use platform::{BUSYBOX, COPIES, HOST_KUBECONFIG, PlatformWithHost, import_images, node_assets};
 use workloads::{DATABASE, WEB, apply, reach_web, roll_out};
@@ -71,6 +71,12 @@ fn two_clusters_run_the_same_manifests_apart() {
     assert!(fourth.contains("exceeded quota: the cluster can have count/pods=3"), "{fourth}");
     team.run("delete deployment web");
     team.wait_for("get pod third -o jsonpath={.status.phase}", "Succeeded");
+
+    // The node has this image, but no registry gives it to the team.
+    import_image("private:1", &node_assets().join("debian/bin/busybox"));
+    platform.allot("create host lab --preloaded-image=");
+    team.run("run cached --image=private:1 --image-pull-policy=Never");
+    team.wait_until("get pod cached -o jsonpath={..waiting.message}", "", |it| it.contains("spec.preloadedImages"));
 
     platform.delete_clusters(&["first", "second", "team"]);
 }

@@ -24,6 +24,7 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
 use super::opening::withdrawal_status;
+use super::stopping::ensure_stops_nothing;
 use super::survey::Survey;
 use super::target::{HostTarget, cluster_uid};
 use super::traffic::Traffic;
@@ -70,6 +71,10 @@ pub struct Settings {
     pub storage_classes: Vec<String>,
     /// The only entry `""` removes all.
     pub image_pull_secrets: Vec<String>,
+    /// The only entry `""` removes all.
+    pub preloaded_images: Vec<String>,
+    /// Whether the user accepts that a withdrawn freedom stops Pods.
+    pub stops_pods: bool,
     /// Each is a namespace and a name, which are added.
     pub shared_services: Vec<(String, String)>,
     pub traffic: Traffic,
@@ -195,6 +200,9 @@ impl Addition<'_> {
         );
         if let Some(existing) = existing {
             traffic.confirm(&scope.platform, existing, &desired).await?;
+            if let Some(owner) = desired.spec.owner.as_ref().filter(|_| !self.settings.stops_pods) {
+                ensure_stops_nothing(&scope.platform, existing, owner).await?;
+            }
         }
         let provider = &desired.spec.provider_ref;
         let providers = Api::<ClusterProvider>::all(scope.platform.client.clone());
@@ -296,8 +304,12 @@ impl Addition<'_> {
         if !storage_classes.is_empty() {
             spec["storageClasses"] = json!(storage_classes);
         }
-        if !image_pull_secrets.is_empty() {
-            spec["imagePullSecrets"] = json!(Vec::from_iter(image_pull_secrets.iter().filter(|name| !name.is_empty())));
+        for (field, names) in
+            [("imagePullSecrets", image_pull_secrets), ("preloadedImages", &self.settings.preloaded_images)]
+        {
+            if !names.is_empty() {
+                spec[field] = json!(Vec::from_iter(names.iter().filter(|name| !name.is_empty())));
+            }
         }
         if !shared_services.is_empty() {
             let current = existing.map_or(&[][..], |host| &host.spec.shared_services);
@@ -419,7 +431,10 @@ async fn stored_uid(planes: &Scope, host: &HostConfig) -> anyhow::Result<Option<
 }
 
 /// Returns a host's Secret, with a client if it holds a usable kubeconfig.
-async fn stored_client(planes: &Scope, host: &HostConfig) -> anyhow::Result<Option<(Secret, Option<Client>)>> {
+pub(super) async fn stored_client(
+    planes: &Scope,
+    host: &HostConfig,
+) -> anyhow::Result<Option<(Secret, Option<Client>)>> {
     let Some((name, key)) = host_role::secret_of(host) else { return Ok(None) };
     let Some(secret) = planes.get::<Secret>(&name).await? else { return Ok(None) };
     let bytes = secret.data.as_ref().and_then(|data| data.get(key));

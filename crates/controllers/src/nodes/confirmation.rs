@@ -41,6 +41,12 @@ impl Controllers {
         cache.read().pools_of(&control_plane_key(uid))
     }
 
+    /// Returns the UID of the control plane of a Cluster of the provider `nested`.
+    pub fn control_plane_uid_of(&self, cluster: &Cluster) -> Option<String> {
+        let key = control_plane_key(cluster.metadata.uid.as_ref()?);
+        self.cache::<State>()?.read().control_planes.get(&key)?.metadata.uid.clone()
+    }
+
     /// Returns the cached pools of the Cluster that has the pool `name`, oldest first.
     pub fn pools_with(&self, name: &str) -> Vec<Arc<NodePool>> {
         let Some(cache) = self.cache::<State>() else { return Vec::new() };

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use allotment_api::nodes::Mount;
 use allotment_api::reasons::NodeReason;
 use allotment_core::controlplanes::ControlPlane;
+use allotment_core::loaded_images::LoadedImages;
 use allotment_core::nodes::mounts::MountState;
 use allotment_core::nodes::{Forward, IngressAliases, Machine, MachineAccess, NodeNetwork, NodeProblem};
 use async_trait::async_trait;
@@ -82,6 +83,10 @@ pub trait LocalMachines: Debug + Send + Sync + 'static {
 
     /// Checks a path below a mount against the `type` of a `hostPath` volume, and creates a file if that asks for one.
     fn prepare_host_path(&self, mount: &Mount, relative: &str, kind: &str) -> Result<(), NodeProblem>;
+
+    /// Returns the images that were loaded for all Pods on the nodes of the control plane `uid`. If their list cannot be
+    /// read, there are none.
+    fn shared_images(&self, uid: &str) -> LoadedImages;
 
     /// Returns the sizes of a cluster's volumes while the machine's disk is nearly full, and otherwise none.
     fn volumes_on_full_disk(&self, plane: &ControlPlane) -> Result<VolumeSizes, NodeProblem>;

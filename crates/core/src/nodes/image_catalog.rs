@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use k8s_openapi::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::loaded_images::LoadedImages;
+
 /// One image under one name, as an archive describes it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -101,6 +103,12 @@ impl ImageCatalog {
         references
     }
 
+    /// Returns the images that were loaded for the nodes, and not for one virtual cluster.
+    pub fn shared(&self) -> LoadedImages {
+        let shared = self.entries.iter().filter(|entry| entry.is_shared);
+        LoadedImages(shared.map(|entry| (entry.image.name.clone(), entry.image.digest.clone())).collect())
+    }
+
     /// Returns the size of each blob that an entry needs, by digest.
     pub fn blobs(&self) -> BTreeMap<&str, u64> {
         let all = self.entries.iter().flat_map(|entry| &entry.image.blobs);
@@ -149,9 +157,7 @@ pub(super) mod tests {
     #[test]
     fn only_a_later_shared_image_replaces_a_shared_one() {
         let mut catalog = ImageCatalog::default();
-        let shared = |catalog: &ImageCatalog| -> Vec<String> {
-            catalog.entries.iter().filter(|entry| entry.is_shared).map(|entry| entry.image.digest.clone()).collect()
-        };
+        let shared = |catalog: &ImageCatalog| -> Vec<String> { catalog.shared().0.into_values().collect() };
         load(&mut catalog, "web:1", "a", true);
         load(&mut catalog, "web:1", "b", false);
         load(&mut catalog, "web:1", "a", false);

@@ -20,6 +20,8 @@ pub const MOUNTS_TRAIT: &str = "virtual.allotment.dev/feature/mounts";
 pub const HOSTED_ROOT: &str = "/mnt/allot";
 /// Label on the volume and the claim through which a virtual cluster uses a mount.
 pub const VOLUME_LABEL: &str = "virtual.allotment.dev/mount";
+/// The start of such a claim's name. The copy of a tenant's claim has no dot in its name, so no tenant can name one.
+pub const CLAIM_PREFIX: &str = "mount.";
 /// Annotation on a virtual Cluster: its [`MountReport`].
 pub const REPORT: &str = "cluster.openmcp.cloud/mounts";
 /// The key of the [`MountReport`] in the `status.providerStatus` of a Cluster with nodes.

@@ -1,6 +1,6 @@
 //! The decisions about the add-on `registry` of local nodes: its port, its node and its announcement.
 
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
 
 use allotment_api::nodes::NodePool;
 use allotment_api::reasons::NodeReason;
@@ -18,6 +18,24 @@ pub const SOCKET: &str = "registry.sock";
 pub const HOSTING_NAMESPACE: &str = "kube-public";
 pub const HOSTING_NAME: &str = "local-registry-hosting";
 pub const HOSTING_KEY: &str = "localRegistryHosting.v1";
+
+/// containerd takes a name with this prefix for an image's ID, of which one digit can be enough.
+pub const ID_PREFIX: &str = "sha256:";
+
+/// Returns whether an image, as a Pod names it, can be one that a node has pulled from the registry.
+pub fn may_hold_image(image: &str) -> bool {
+    image.starts_with(ID_PREFIX) || has_loopback_registry(image)
+}
+
+/// Returns whether an image names a port of the node itself. Every port counts, because the registry's can change.
+fn has_loopback_registry(image: &str) -> bool {
+    let Some((registry, _)) = image.split_once('/') else { return false };
+    // Podman names its own builds `localhost/NAME`, without a port.
+    let Some((host, _)) = registry.rsplit_once(':') else { return false };
+    // These are the hosts from which containerd pulls without TLS, which the registry lacks.
+    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    host.eq_ignore_ascii_case("localhost") || address.is_ok_and(|address| address.to_canonical().is_loopback())
+}
 
 /// Returns the port that a pool's registry has while it is turned on.
 pub fn port_of(pool: &NodePool) -> u16 {

@@ -12,6 +12,8 @@ use allotment_api::reasons::NodeReason;
 use allotment_controllers::controlplanes::Progress;
 use allotment_controllers::nodes::{DesiredMachine, Forwards, Listening, LocalMachines, LocalNetwork, VolumeSizes};
 use allotment_core::controlplanes::ControlPlane;
+use allotment_core::loaded_images::LoadedImages;
+use allotment_core::nodes::image_catalog::ImageCatalog;
 use allotment_core::nodes::mounts::MountState;
 use allotment_core::nodes::{IngressAliases, MAX_LOCAL_NODES, Machine, MachineAccess, NodeNetwork, NodeProblem};
 use allotment_machinery::sync::IgnorePoison as _;
@@ -26,7 +28,7 @@ use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 use tokio::task::spawn_blocking;
 use tracing::warn;
 
-use super::layout::{self, Boot, VOLUME_SIZES};
+use super::layout::{self, Boot, CATALOG, IMAGES, VOLUME_SIZES};
 use super::machine::{MachineDir, Record};
 use super::mounts::{self, Mounts};
 use super::network::{self, Router};
@@ -407,6 +409,17 @@ impl LocalMachines for NamespaceMachines {
 
     fn prepare_host_path(&self, mount: &Mount, relative: &str, kind: &str) -> Result<(), NodeProblem> {
         mounts::prepare_host_path(&self.data_dir, mount, relative, kind).map_err(problem)
+    }
+
+    fn shared_images(&self, uid: &str) -> LoadedImages {
+        let dir = layout::cluster(&self.data_dir, uid);
+        match dir.and_then(|dir| layout::load::<ImageCatalog>(&dir.join(IMAGES).join(CATALOG))) {
+            Ok(catalog) => catalog.unwrap_or_default().shared(),
+            Err(error) => {
+                warn!("cannot read the loaded images, so tenants' Pods pull them: {error:#}");
+                LoadedImages::default()
+            }
+        }
     }
 
     fn volumes_on_full_disk(&self, plane: &ControlPlane) -> Result<VolumeSizes, NodeProblem> {

@@ -3,9 +3,8 @@
 //! The registry stops when its freedom is withdrawn, so nothing can be pulled from it. The nodes still have the images
 //! that they pulled before, and a Pod would find one by its name or by its ID.
 
-use std::net::IpAddr;
-
 use allotment_api::hosts::Freedom;
+use allotment_core::nodes::registry::may_hold_image;
 use allotment_fields::Fields as _;
 use allotment_machinery::field::Path;
 
@@ -13,9 +12,6 @@ use super::{Findings, Policy};
 use crate::settings::Settings;
 use crate::translate::pod::CONTAINER_LISTS;
 use crate::views::Pod;
-
-/// containerd takes a name with this prefix for an image's ID, of which one digit can be enough.
-const ID_PREFIX: &str = "sha256:";
 
 impl Policy<'_> {
     /// Checks the field `image` of a container or a volume, which is located at `path`.
@@ -41,15 +37,5 @@ fn is_withdrawn(settings: &Settings, image: &str) -> bool {
     if !settings.is_opened() || settings.allows(Freedom::Registry) {
         return false;
     }
-    image.starts_with(ID_PREFIX) || has_loopback_registry(image)
-}
-
-/// Returns whether an image names a port of the node itself. Every port counts, because the registry's can change.
-fn has_loopback_registry(image: &str) -> bool {
-    let Some((registry, _)) = image.split_once('/') else { return false };
-    // Podman names its own builds `localhost/NAME`, without a port.
-    let Some((host, _)) = registry.rsplit_once(':') else { return false };
-    // These are the hosts from which containerd pulls without TLS, which the registry lacks.
-    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
-    host.eq_ignore_ascii_case("localhost") || address.is_ok_and(|address| address.to_canonical().is_loopback())
+    may_hold_image(image)
 }

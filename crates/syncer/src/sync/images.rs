@@ -1,4 +1,4 @@
-//! Reads the images that were loaded for a cluster, and reports the problems of the Pods that use them.
+//! Reads the images that were loaded for a cluster, decides which ones its Pods pull, and reports their problems.
 
 use allotment_api::requests::Cluster;
 use allotment_core::loaded_images::LoadedImages;
@@ -10,6 +10,8 @@ use allotment_workloads::{Kind, Object};
 use super::{Result, Scope};
 use crate::connections::within_timeout;
 use crate::translate::images;
+use crate::translate::pod::update::PodUpdate;
+use crate::translate::pulls::{self, Pulls};
 
 impl Scope<'_> {
     /// Returns the images as the cache of Clusters has them.
@@ -30,17 +32,48 @@ impl Scope<'_> {
         Ok(LoadedImages::of(&cluster.metadata))
     }
 
+    /// Sets the images and the pull policies of a new host Pod, or of an update of `copy`.
+    pub(super) async fn choose_images(
+        &self,
+        desired: &mut Value,
+        pod: &Object,
+        copy: Option<&Object>,
+        own: &LoadedImages,
+    ) {
+        let shared = self.shared_images().unwrap_or_default();
+        let pulls = Pulls { settings: self.settings, own, shared: &shared };
+        images::pin(desired, pod, own);
+        pulls.enforce(desired, pod);
+
+        let Some(copy) = copy else { return };
+        let changed = PodUpdate::new(pod, copy, desired).containers_with_new_image();
+        for container in changed {
+            if let Some(message) = pulls.refuse_change(&container, desired, copy) {
+                self.warn(Kind::Pod, pod, "FailedSync", &message).await;
+            }
+        }
+    }
+
+    /// Returns the images that were loaded for all clusters of a host with local nodes.
+    fn shared_images(&self) -> Option<LoadedImages> {
+        let leader = &self.syncer.leader;
+        let host = leader.cluster_of(&self.syncer.connection.config)?;
+        let plane = leader.controllers()?.control_plane_uid_of(&host)?;
+        Some(leader.replica.machines.get()?.shared_images(&plane))
+    }
+
     fn has_local_nodes(&self) -> bool {
         let Some(controllers) = self.syncer.leader.controllers() else { return false };
         let Some(host) = self.syncer.leader.cluster_of(&self.syncer.connection.config) else { return false };
         controllers.pools_of_cluster(&host).iter().any(|pool| pool.spec.template.source.local.is_some())
     }
 
-    /// Completes the new status of a Pod with loaded images.
+    /// Completes the new status of a Pod with what the platform knows of its images.
     pub(super) async fn restore_images(&self, status: &mut Value, pod: &Object, copy: &Object) {
         // A damaged record stops new containers, but not the status of those that run.
         let loaded = self.cached_images().unwrap_or_default();
         let warnings = images::restore(status, pod, copy, &loaded);
+        pulls::explain(status, pod, copy);
         if pod.field("status") == &*status {
             return;
         }

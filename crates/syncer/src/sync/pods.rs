@@ -174,7 +174,7 @@ impl Scope<'_> {
         dns.and(data).and(tokens).and(policies)?;
         let desired = match self.render(pod, true).await? {
             Ok(mut desired) => {
-                images::pin(&mut desired, pod, &loaded);
+                self.choose_images(&mut desired, pod, None, &loaded).await;
                 new_pod(pod, desired)
             }
             Err(obstacle) => return Ok(Some(obstacle.to_string())),
@@ -324,7 +324,7 @@ impl Scope<'_> {
         }
         // The cache is enough to find that nothing changes, but a new container must get the last load.
         let loaded = self.current_images().await?.map_err(ReconcileError::other)?;
-        images::pin(&mut desired, pod, &loaded);
+        self.choose_images(&mut desired, pod, Some(copy), &loaded).await;
         Ok(Some(desired))
     }
 

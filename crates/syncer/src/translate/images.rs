@@ -1,6 +1,6 @@
 //! Makes a host Pod run the images that were loaded for its cluster (docs/adr/nodes.md#loaded-images).
 //!
-//! The copy gets `NAME:TAG@DIGEST`. A tenant can write the same in a Pod, so the record gives no access to any image.
+//! The copy gets `NAME:TAG@DIGEST`. [`super::pulls`] keeps other clusters from that image.
 
 use allotment_core::loaded_images::LoadedImages;
 use allotment_core::nodes::ImageFault;
@@ -12,21 +12,28 @@ use super::pod::CONTAINER_LISTS;
 use super::status::STATUS_LISTS;
 use crate::views::Pod;
 
-const ALWAYS: &str = "Always";
+pub(super) const ALWAYS: &str = "Always";
 
 /// Adds the digest to each of the tenant's images that was loaded for the cluster.
 pub(crate) fn pin(desired: &mut Value, pod: &Value, images: &LoadedImages) {
+    edit_images(desired, pod, |holder, image_path, policy_path| pin_field(holder, image_path, policy_path, images));
+}
+
+/// Calls `edit` for each of the tenant's containers and image volumes, with the paths of its image and its pull policy.
+pub(super) fn edit_images(desired: &mut Value, pod: &Value, edit: impl Fn(&mut Value, &str, &str)) {
     let spec = desired.field_mut("spec");
     for list in CONTAINER_LISTS {
         for container in items_mut(spec, list) {
             // The syncer's own containers keep the image that the host's administrator has chosen.
             if find_container(pod, container.text("name")).is_some() {
-                pin_field(container, "image", "imagePullPolicy", images);
+                edit(container, "image", "imagePullPolicy");
             }
         }
     }
     for volume in items_mut(spec, "volumes") {
-        pin_field(volume, "image.reference", "image.pullPolicy", images);
+        if volume.has("image") {
+            edit(volume, "image.reference", "image.pullPolicy");
+        }
     }
 }
 
@@ -109,7 +116,7 @@ fn restore_container(status: &mut Value, pod: &Value, copy: &Value, images: &Loa
     Some(advice)
 }
 
-fn lacks_image(status: &Value) -> bool {
+pub(super) fn lacks_image(status: &Value) -> bool {
     ImageFault::of_reason(status.text("state.waiting.reason")).is_some()
 }
 
@@ -117,7 +124,7 @@ fn image_of<'a>(pod: &'a Value, name: &str) -> &'a str {
     find_container(pod, name).map_or("", |container| container.text("image"))
 }
 
-fn find_container<'a>(pod: &'a Value, name: &str) -> Option<&'a Value> {
+pub(super) fn find_container<'a>(pod: &'a Value, name: &str) -> Option<&'a Value> {
     let mut containers = CONTAINER_LISTS.iter().flat_map(|list| Pod(pod).spec().list(list));
     containers.find(|container| container.text("name") == name)
 }

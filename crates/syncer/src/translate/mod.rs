@@ -16,6 +16,7 @@ pub(crate) mod network_policy;
 pub(crate) mod node_ports;
 pub(crate) mod objects;
 pub(crate) mod pod;
+pub(crate) mod pulls;
 pub(crate) mod registry;
 pub(crate) mod reset;
 pub(crate) mod restarts;

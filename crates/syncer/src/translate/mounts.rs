@@ -4,7 +4,7 @@
 //! volume, and applies no `fsGroup` to a volume of the type `hostPath`.
 
 use allotment_api::nodes::Mount;
-use allotment_core::nodes::mounts::{HOSTED_ROOT, VOLUME_LABEL};
+use allotment_core::nodes::mounts::{CLAIM_PREFIX, HOSTED_ROOT, VOLUME_LABEL};
 use allotment_fields::Fields as _;
 use allotment_machinery::json;
 use allotment_machinery::json::{Map, Value};
@@ -17,8 +17,6 @@ use crate::names::{VirtualCluster, digest};
 use crate::settings::quantity;
 use crate::views::{Metadata, Pod, Volume};
 
-/// The copy of a tenant's claim has no dot in its name, so no tenant can name one of these.
-const CLAIM_PREFIX: &str = "mount.";
 /// A claim must request something. It takes one unit of each entry in [`QUOTA_ENTRIES`].
 const SIZE: &str = "1";
 const QUOTA_ENTRIES: [&str; 3] = ["persistentvolumeclaims", "count/persistentvolumeclaims", "requests.storage"];

@@ -49,7 +49,8 @@ impl PlatformWithHost {
         import_images();
         // The node's static volumes have no StorageClass.
         let storage = if has_add_on("volumes") { "" } else { " --storage-class=" };
-        self.allot(&format!("create host lab {flags}{storage}"));
+        // The sandbox has no registry.
+        self.allot(&format!("create host lab {flags}{storage} --preloaded-image=*"));
     }
 
     fn wait_until_ready(&self) {

@@ -77,6 +77,12 @@ impl Host {
         self.started.lock().await.iter().filter(|started| *started == image).count()
     }
 
+    /// Returns the pull policy of each Pod of the host that has this image.
+    pub(super) async fn pull_policies(&self, image: &str) -> Vec<Value> {
+        let containers = values::<Pod>(&self.client, "/spec/containers/0").await;
+        containers.iter().filter(|it| it["image"] == image).map(|it| it["imagePullPolicy"].clone()).collect()
+    }
+
     /// Returns the images of the host's Pods.
     pub(super) async fn pods(&self) -> Vec<Value> {
         values::<Pod>(&self.client, "/spec/containers/0/image").await.into_iter().filter(|it| !is_own(it)).collect()

@@ -1,7 +1,10 @@
-//! The images that were loaded for a cluster stay with it, and pass to its copies.
+//! The images that were loaded for a cluster stay with it, pass to its copies, and reach no other team.
 
 use allotment_core::loaded_images::LOADED_IMAGES;
+use allotment_core::nodes::pins;
 use k8s_openapi::api::core::v1::Pod;
+use kube::Api;
+use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 
 use super::host::Host;
@@ -57,6 +60,40 @@ async fn loaded_image_survives_a_sleep_an_undelete_and_a_copy() {
     wait_for_event(&copy, "annotation allotment.dev/loaded-images").await;
     assert_eq!(web_images(&host).await, [pinned("b")]);
     fixture.operate("delete images web:1 --cluster dev -n garden-shop", "Removed docker.io/library/web:1");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn another_team_must_pull_a_loaded_image() {
+    kube_apiserver_in_soak!();
+    let fixture = Fixture::new().await;
+    let host = Host::add(&fixture, "lab").await;
+    let admin = admin(&fixture).await;
+    let dev = fixture.member("jane", "--team shop").cluster("dev --pods").await;
+    let digest = format!("sha256:{}", "a".repeat(64));
+    let record = json!({"docker.io/library/web:1": digest}).to_string();
+    let load = Verb::Merge(json!({"metadata": {"annotations": {LOADED_IMAGES: record}}}));
+    admin.can(load, &cluster_of(&admin, "dev").await).await;
+    let pinned = format!("web:1@{digest}");
+
+    fixture.operate("create team blog", "Created team");
+    let other = fixture.member("omar", "--team blog").cluster("other --pods").await;
+    let without_pull =
+        |image: &str| json!({"containers": [{"name": "main", "image": image, "imagePullPolicy": "Never"}]});
+    for (name, image) in [("tag", "web:1"), ("digest", &format!("web@{digest}")), ("id", "sha256:a")] {
+        run_pod(&other, name, without_pull(image), "Running").await;
+        assert_eq!(host.pull_policies(image).await, ["Always"], "{image}");
+    }
+    run_pod(&dev, "own", without_pull("web:1"), "Running").await;
+    assert_eq!(host.pull_policies(&pinned).await, ["Never"]);
+
+    // Every cluster may run the host's BusyBox from a node, and a Pod's pull policy cannot change.
+    let busybox = pins::BUSYBOX.reference(pins::DEFAULT_REGISTRY);
+    run_pod(&other, "changed", without_pull(&busybox), "Running").await;
+    let change = Patch::Strategic(json!({"spec": {"containers": [{"name": "main", "image": pinned}]}}));
+    let pods = Api::<Pod>::default_namespaced(other.clone());
+    pods.patch("changed", &PatchParams::default(), &change).await.expect("an image can change");
+    wait_for_event(&other, "container main keeps its image").await;
+    assert_eq!(host.pull_policies(&pinned).await, ["Never"], "only the Pod of the first team has the image");
 }
 
 /// Returns the images of the host's Pods, apart from CoreDNS.

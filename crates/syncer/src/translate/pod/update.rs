@@ -186,6 +186,13 @@ impl<'a> PodUpdate<'a> {
             || self.ephemeral_containers(copy).is_some()
     }
 
+    /// Returns the containers that get the desired image, whatever the copy has.
+    pub(crate) fn containers_with_new_image(&self) -> Vec<String> {
+        let images = self.fields.iter().filter(|field| field.name == IMAGE);
+        let changed = images.filter(|field| self.record.expected(field, self.source).is_none());
+        changed.map(|field| field.container.to_owned()).collect()
+    }
+
     /// Returns the value that a field must get.
     fn target(&self, field: &Field<'_>) -> Texts {
         match self.record.expected(field, self.source) {
