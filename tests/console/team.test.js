@@ -328,12 +328,13 @@ test("a removal shows its plan, ends the member's kubeconfig, and says what rema
   const removal = await openDialog(page, "Remove", row(page, "Members", "jane"));
   await see(removal, "the role admin in team shop");
   await see(removal, "dev.pipeline");
+  await see(removal, "This also blocks them");
   await inspect(page, "team-removal");
   await kubectl(janesKubeconfig, "get configmaps");
   await submit(removal);
-  assert.match(await closeReport(page, "Access has not fully ended", "team-removed"), /dev\.pipeline/);
+  assert.match(await closeReport(page, "They stay blocked", "team-removed"), /This has new tokens[^]*dev\.pipeline/);
   await eventually(() => assert.rejects(kubectl(janesKubeconfig, "get configmaps")));
-  await kubectl(pipeline, "get configmaps");
+  await assert.rejects(kubectl(pipeline, "get configmaps"));
   await see(page.locator('[data-key="Blocked users"]'), "jane@example.com");
   await inspect(page, "team-blocked");
 
@@ -341,14 +342,22 @@ test("a removal shows its plan, ends the member's kubeconfig, and says what rema
   await add.getByLabel("Name").fill("jane@example.com");
   await submit(add);
   await closeReport(page, "The block is lifted");
+  await eventually(async () => {
+    await jane.reload();
+    await jane.getByRole("button", { name: "Share", exact: true }).waitFor({ timeout: 2000 });
+  });
+  const second = await openDialog(jane, "Share");
+  await second.getByRole("radio", { name: /^A file/ }).check();
+  await second.getByLabel("Colleague").fill("nightly");
+  const nightly = await download(jane, "nightly");
   await operate("team add shop --group staff");
   const demotion = await openDialog(page, "Change role", row(page, "Members", "jane"));
   await demotion.getByLabel("Role").selectOption("viewer");
   await submit(demotion);
-  assert.match(await closeReport(page, "they still have the role admin"), /dev\.pipeline/);
+  assert.match(await closeReport(page, "they still have the role admin"), /dev\.nightly/);
   const again = await openDialog(page, "Remove", row(page, "Members", "jane"));
   await again.getByLabel("Also end what they set up").check();
   await submit(again);
-  await closeReport(page, "This has also ended");
-  await eventually(() => assert.rejects(kubectl(pipeline, "get configmaps")));
+  assert.match(await closeReport(page, "This has ended"), /dev\.nightly/);
+  await assert.rejects(kubectl(nightly, "get configmaps"));
 });

@@ -68,6 +68,7 @@ async fn dispatch(console: &Console, action: &str, form: &Form) -> Result<Reply,
         "share" if form.get("kind").is_empty() => access::share(&scope, &form.object(&cx).await?, form).await,
         "share" => personal::share(&scope, &form.object(&cx).await?, form).await,
         "download" => access::download(&scope, &form.object(&cx).await?).await,
+        "preview-revocation" => removal::preview_revocation(&scope, &form.object(&cx).await?).await,
         "revoke" => {
             let access: AccessRequest = form.object(&cx).await?;
             sharing::revoke(&scope, &access).await?;

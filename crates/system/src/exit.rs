@@ -16,6 +16,7 @@ Exit codes:
     2  `create`, `share`, `request --wait`, `access --wait`, `shoot migrate`, `bootstrap`: the request was denied.
        `catalog lint`, `catalog diff --exit-code`: the check could not run.
        `release lint`, `release diff`: the check could not run.
+    3  `team remove`, `block`: the person is removed, but can still use what the command has listed.
    64  Usage error (the checks above use 2).
   130  Interrupted by Ctrl-C before finishing.
 
@@ -42,6 +43,8 @@ pub enum Code {
     Failed = 1,
     /// A request was denied, or a check could not run.
     Denied = 2,
+    /// A removed person can still use something that the platform cannot end.
+    AccessRemains = 3,
     /// Another process has locked the data directory.
     DataDirInUse = 10,
     /// The data directory belongs to another program or platform.

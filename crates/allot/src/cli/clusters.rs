@@ -286,6 +286,10 @@ pub(crate) struct ShareCluster {
     /// Revoke the access now
     #[arg(long, conflicts_with_all = ["role", "ttl", "write_kubeconfig", "keep"])]
     pub(crate) revoke: bool,
+    /// With --revoke, list the webhooks and token Secrets that would stop, and change nothing
+    // clap ignores a missing requirement that conflicts with another flag, so the conflicts are repeated.
+    #[arg(long, requires = "revoke", conflicts_with_all = ["role", "ttl", "write_kubeconfig", "static_token", "keep"])]
+    pub(crate) dry_run: bool,
     #[command(flatten)]
     pub(crate) keep: super::freedoms::KeepFlag,
     /// Maximum time to wait

@@ -131,7 +131,7 @@ pub(crate) enum TeamCommand {
         #[command(flatten)]
         keep: super::freedoms::KeepFlag,
     },
-    /// End all access of a user or a group to a team, and list what they have set up for others
+    /// End all access of a user or a group to a team, and replace the tokens that they have requested
     #[command(after_help = "\
 Examples:
   allot team remove shop --user jane --dry-run
@@ -213,7 +213,8 @@ pub(crate) struct RemovalArgs {
     /// List what would end and what would keep working, and change nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Also end the access, policies and ServiceAccount members that they have set up for others
+    /// Delete the access that they have requested for others instead of replacing it, and also their policies and
+    /// ServiceAccount members
     #[arg(long)]
     pub(crate) cascade: bool,
 }

@@ -104,6 +104,7 @@ pub(super) async fn run(target: &Target, command: TeamCommand) -> Outcome {
 async fn add(team: &Team<'_>, subject: &AccessSubject, role: Option<&str>) -> Outcome {
     let Team { platform, name } = *team;
     let change = team.add(subject, role).await?;
+    change.confirm(platform).await?;
     let subject = &change.subject;
     if change.was_blocked {
         note(&format!("Lifted the block of {subject} in team {name}."));

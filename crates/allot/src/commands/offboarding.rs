@@ -6,9 +6,9 @@ use allotment_client::calls::errors;
 use allotment_client::connection::{self, PlatformClient, Target};
 use allotment_client::teams::blocks;
 use allotment_client::teams::members::{Team, complete_name};
-use allotment_client::teams::offboarding::{Leftover, Plan};
+use allotment_client::teams::offboarding::{Completion, Leftover, Plan};
 use allotment_machinery::printable::sanitize;
-use allotment_system::exit::Outcome;
+use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::shell::quote;
 use anyhow::anyhow;
 
@@ -18,6 +18,9 @@ use crate::output::{self, note};
 /// The platform cannot tell which objects in a cluster a person has read or written.
 pub(super) const IN_CLUSTERS: &str =
     "In the clusters, also replace the Secrets that they could read, and review the role bindings and Pods.";
+
+/// The heading of the webhooks and token Secrets that a revocation is about to stop.
+pub(super) const STOPS: &str = "This stops with the access:";
 
 pub(super) async fn remove(
     platform: &PlatformClient,
@@ -65,11 +68,16 @@ pub(super) async fn unblock(target: &Target, arguments: Unblock) -> Outcome {
 
 /// Prints the commands that replace what a former admin or member may still use.
 pub(super) fn print_leftovers(leftovers: &[Leftover]) -> Outcome {
-    if leftovers.is_empty() {
-        return Ok(());
+    let (for_review, working): (Vec<&Leftover>, Vec<&Leftover>) = leftovers.iter().partition(|it| it.is_for_review());
+    let lists = [
+        ("Their access has not fully ended, because these keep working. Each command replaces or ends one:", working),
+        ("Review these. Each command replaces or ends one:", for_review),
+    ];
+    for (heading, list) in lists.iter().filter(|(_, list)| !list.is_empty()) {
+        note(heading);
+        output::data(&list.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))?;
     }
-    note("Their access has not fully ended, because these keep working. Each command replaces or ends one:");
-    output::data(&leftovers.iter().map(Leftover::to_string).collect::<Vec<_>>().join("\n"))?;
+
     if leftovers.iter().any(|leftover| leftover.command.starts_with("kubectl")) {
         note("kubectl needs the platform's kubeconfig, whose path `allot whoami` prints.");
     }
@@ -78,59 +86,66 @@ pub(super) fn print_leftovers(leftovers: &[Leftover]) -> Outcome {
 
 async fn carry_out(mut plan: Plan, removal: RemovalArgs, summary: &str) -> Outcome {
     if removal.cascade {
-        plan.check_cascade()?;
+        plan.cascade()?;
     }
     if removal.dry_run {
-        return print_dry_run(&plan, removal.cascade);
+        return print_dry_run(&plan);
     }
+    if let Some(text) = section(STOPS, &plan.stops) {
+        note(&text);
+    }
+
     plan.apply().await?;
     note(summary);
-    if removal.cascade {
-        let ended = plan.cascade().await?;
-        plan.ends.extend(ended);
-    }
-    for text in [section("This has ended:", &plan.ends), section("This has stopped:", &plan.stops)].iter().flatten() {
+    let replaced = "This has new tokens. Programs that reread its Secret continue, and others need a new kubeconfig:";
+    for text in [section("This has ended:", &plan.ends), section(replaced, &plan.replaces)].iter().flatten() {
         note(text);
     }
     print_warnings(&plan);
     print_leftovers(&plan.leftovers)?;
-    if plan.leftovers.iter().any(Leftover::cascades_later) {
-        note(
-            "To end their AccessRequests and AccessPolicies without replacing them, run this command again with --cascade.",
-        );
+    if !removal.cascade && plan.leftovers.iter().any(Leftover::cascades_later) {
+        note("To delete their AccessRequests and AccessPolicies, run this command again with --cascade.");
     }
     note(IN_CLUSTERS);
-    Ok(())
+
+    match plan.completion() {
+        Completion::Ended => Ok(()),
+        Completion::Partial => {
+            let message = format!("{} is removed, but may still use what is listed above", plan.subject);
+            Err(Failure::new(Code::AccessRemains, message))
+        }
+        Completion::Unconfirmed => {
+            let list = section("their access has not ended everywhere:", &plan.unconfirmed).unwrap_or_default();
+            Err(anyhow!("{list}\nhint: To check again, repeat this command.").into())
+        }
+    }
 }
 
-fn print_dry_run(plan: &Plan, cascade: bool) -> Outcome {
-    let describe = |cascades: bool| -> Vec<String> {
-        plan.leftovers.iter().filter(|it| it.cascades() == cascades).map(Leftover::to_string).collect()
-    };
-    let set_up = match cascade {
-        true => "They have set these up for others, and --cascade would end them:",
-        false => "They have set these up for others. They would keep working, unless you pass --cascade:",
+fn print_dry_run(plan: &Plan) -> Outcome {
+    let describe = |is_for_review: bool| -> Vec<String> {
+        plan.leftovers.iter().filter(|it| it.is_for_review() == is_for_review).map(Leftover::to_string).collect()
     };
     let blocked = plan.blocks().then(|| "They would be blocked, even with a valid ID token.".to_owned());
     let sections = [
         Some(format!("Dry run for {}. Nothing has changed.", plan.subject)),
         blocked,
         section("This would end, with the tokens and streams that they got from it:", &plan.ends),
+        section("This would get new tokens in your name, unless --cascade deletes it:", &plan.replaces),
         section("This would stop:", &plan.stops),
-        section(set_up, &describe(true)),
-        section("They may know these credentials, which would keep working:", &describe(false)),
+        section("These would keep working:", &describe(false)),
+        section("These would need a review:", &describe(true)),
     ];
     print_warnings(plan);
     output::data(&sections.into_iter().flatten().collect::<Vec<_>>().join("\n"))
 }
 
 fn print_warnings(plan: &Plan) {
-    for warning in &plan.warnings {
+    for warning in plan.warnings.iter().chain(&plan.gaps) {
         note(&format!("warning: {}", sanitize(warning)));
     }
 }
 
-fn section(heading: &str, lines: &[String]) -> Option<String> {
+pub(super) fn section(heading: &str, lines: &[String]) -> Option<String> {
     let indented: String = lines.iter().map(|line| format!("\n  {}", sanitize(line))).collect();
     (!lines.is_empty()).then(|| format!("{heading}{indented}"))
 }

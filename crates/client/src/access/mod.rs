@@ -6,6 +6,7 @@ pub mod login_server;
 pub mod merge;
 pub mod own_access;
 pub mod person;
+pub mod revocation;
 pub mod role_access;
 pub mod roles;
 pub mod sharing;

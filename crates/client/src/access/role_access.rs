@@ -23,9 +23,10 @@ use kube::{Api, Resource, ResourceExt};
 use serde_json::json;
 use tokio::time::Instant;
 
-use crate::access::credentials;
 use crate::access::roles::{self, Role};
+use crate::access::{credentials, revocation};
 use crate::calls::dry_run::DryRun;
+use crate::calls::errors;
 use crate::calls::scope::Scope;
 use crate::clusters::request_status;
 
@@ -120,8 +121,9 @@ impl RoleAccess<'_> {
                     true => Failure::new(Code::Denied, error.to_string()),
                     false => error.into(),
                 })?;
-            let access =
-                credentials::wait_for_decision(&scope.platform, &scope.namespace, self.name, scope.deadline()).await?;
+            let decision =
+                credentials::wait_for_decision(&scope.platform, &scope.namespace, self.name, scope.deadline()).await;
+            let access = decision.map_err(|failure| self.add_earlier_role(failure, previous.as_ref(), &grant))?;
             if let Some(status) = access.status.as_ref().filter(|status| status.status == Some(Verdict::Denied)) {
                 // The message of this reason names its own fix.
                 let is_not_allowed = status.reason == AccessReason::NotAllowed.as_str();
@@ -153,6 +155,30 @@ impl RoleAccess<'_> {
             }
             Ok(Granted { access, grant, secret: Some(secret), previous })
         })
+    }
+
+    /// Adds to the failure of a wait that the cluster may not have lowered the role yet.
+    fn add_earlier_role(
+        &self,
+        failure: Failure,
+        previous: Option<&AccessRequest>,
+        grant: &ClusterRequestGrant,
+    ) -> Failure {
+        let Some(previous) = previous.filter(|previous| revocation::is_live(previous)) else { return failure };
+        let Some(role) = self.role else { return failure };
+        let earlier = roles::role_of_access(previous, &grant.spec.prefix);
+        if earlier.is_some_and(|earlier| earlier <= role) {
+            return failure;
+        }
+
+        let message = format!(
+            "{}\nThe change has not reached the cluster, so the access still has the role {}, and {}. The platform \
+             keeps trying.",
+            errors::describe(&failure.error),
+            roles::name_of_access(previous, &grant.spec.prefix),
+            revocation::describe_validity(previous)
+        );
+        Failure::new(failure.code, message)
     }
 
     async fn desired(&self, scope: &Scope, grant: &ClusterRequestGrant) -> AccessRequest {

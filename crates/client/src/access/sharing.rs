@@ -8,7 +8,7 @@ use allotment_pki::KubeconfigUser;
 use allotment_system::exit::Failure;
 use allotment_views::format;
 use allotment_views::request::granted;
-use anyhow::anyhow;
+use anyhow::{anyhow, bail};
 use futures::future::LocalBoxFuture;
 use k8s_openapi::api::core::v1::{Secret, ServiceAccount};
 use k8s_openapi::api::rbac::v1 as rbac;
@@ -17,7 +17,8 @@ use serde_json::{Value, from_value, json};
 use zeroize::Zeroizing;
 
 use crate::access::role_access::{Granted, refers_to};
-use crate::access::{credentials, roles};
+use crate::access::{credentials, revocation, roles};
+use crate::calls::errors;
 use crate::calls::scope::{Object, Scope};
 use crate::calls::wait::{self, WaitStatus};
 use crate::clusters::request_status;
@@ -65,12 +66,23 @@ async fn address(scope: &Scope, request: &ClusterRequest) -> Option<String> {
     credentials::text(&secret, access_secret::HOST).ok()
 }
 
-/// Deletes an AccessRequest and the ServiceAccount through which it is shared, if it has one.
+/// Deletes an AccessRequest, and fails unless its access has ended in the cluster.
 pub fn revoke<'a>(scope: &'a Scope, access: &'a AccessRequest) -> LocalBoxFuture<'a, anyhow::Result<()>> {
     Box::pin(async move {
-        scope.delete(access).await?;
-        delete_account(scope, access).await
+        delete(scope, access).await?;
+        revocation::confirm(scope, access).await
     })
+}
+
+/// Deletes an AccessRequest and the ServiceAccount through which it is shared, if it has one.
+pub(crate) async fn delete(scope: &Scope, access: &AccessRequest) -> anyhow::Result<()> {
+    if let Err(error) = scope.delete(access).await {
+        if !revocation::is_live(access) {
+            return Err(error);
+        }
+        bail!("{}; {}", errors::describe(&error), revocation::describe_validity(access));
+    }
+    delete_account(scope, access).await
 }
 
 /// Describes what the holder of revoked access can still use, and how to end it.

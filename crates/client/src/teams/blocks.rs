@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use allotment_api::reasons::WarningReason;
 use allotment_api::requests::{UserBlock, UserBlockSpec};
 use allotment_framework::{is_conflict, is_not_found};
 use allotment_machinery::printable::sanitize;
@@ -11,6 +10,7 @@ use jiff::Timestamp;
 use kube::api::{DeleteParams, ListParams, PostParams};
 use kube::{Api, ResourceExt as _};
 
+use crate::access::revocation::Preview;
 use crate::calls::dry_run::DryRun;
 use crate::calls::errors;
 use crate::calls::scope::post_params;
@@ -47,26 +47,11 @@ pub async fn lift(platform: &PlatformClient, namespace: &str, user: &str) -> any
     }
 }
 
-/// The platform's forecast for a block.
-#[derive(Default)]
-pub(crate) struct Preview {
-    /// The webhooks and token Secrets inside clusters that would stop.
-    pub(crate) stops: Vec<String>,
-    pub(crate) warnings: Vec<String>,
-}
-
 /// Asks the platform what a block would do. It fails if the user may not create it.
 pub(crate) async fn preview(platform: &PlatformClient, block: &UserBlock) -> anyhow::Result<Preview> {
     let dry_run = DryRun::new(platform)?;
     submit(&dry_run.platform, block, &PostParams { dry_run: true, ..post_params() }).await?;
-    let mut preview = Preview::default();
-    for warning in dry_run.take_warnings() {
-        match WarningReason::parse(&warning) {
-            Some((WarningReason::DependentStops, dependent)) => preview.stops.push(dependent.to_owned()),
-            _ => preview.warnings.push(warning),
-        }
-    }
-    Ok(preview)
+    Ok(Preview::parse(dry_run.take_warnings()))
 }
 
 pub(crate) async fn ensure(platform: &PlatformClient, block: &UserBlock) -> anyhow::Result<()> {

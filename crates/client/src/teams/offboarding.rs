@@ -1,6 +1,7 @@
 //! Ends everything of one person or group, in a team or on the whole platform
 //! (docs/adr/access.md#ending-a-persons-access).
 
+mod confirmation;
 mod holdings;
 mod leftovers;
 mod replacement;
@@ -15,34 +16,43 @@ use allotment_api::tenancy::Project;
 use allotment_api::tenancy::names::team_of_invited;
 use allotment_machinery::printable::sanitize;
 use allotment_system::terminal::note;
-use anyhow::{anyhow, bail, ensure};
+use anyhow::{anyhow, ensure};
 use jiff::Timestamp;
-use kube::{Api, ResourceExt as _};
-use tokio::time::Instant;
+use kube::ResourceExt as _;
 
+use self::confirmation::Confirmation;
+pub(crate) use self::confirmation::confirm_demotion;
 use self::holdings::Holdings;
+use self::leftovers::Fate;
 pub use self::leftovers::Leftover;
 pub use self::replacement::replace_access;
-use crate::access::sign_in;
+use crate::access::revocation::{self, Preview};
+use crate::access::{credentials, sign_in};
 use crate::calls::errors;
+use crate::calls::scope::Scope;
 use crate::connection::PlatformClient;
 use crate::teams::blocks;
 use crate::teams::members::{Team, complete_name, longer_names, roles_of};
 
-/// The time in which the controllers revoke access. They normally need less than a second.
-const REVOCATION_TIMEOUT: Duration = Duration::from_secs(20);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The time in which the platform grants the replacement of an AccessRequest.
+const GRANT_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The effects of a removal.
+/// The effects of a removal. After [`Plan::apply`], the lists say what has happened.
 pub struct Plan {
     /// The user or group, with its full name.
     pub subject: AccessSubject,
     /// The memberships, logins and access that end.
     pub ends: Vec<String>,
+    /// The access that the subject has requested for others, and that gets new tokens.
+    pub replaces: Vec<String>,
     /// The webhooks and token Secrets that stop.
     pub stops: Vec<String>,
     /// The credentials and access that keep working.
     pub leftovers: Vec<Leftover>,
+    /// The ways in which the subject may keep access that no command ends.
+    pub gaps: Vec<String>,
+    /// The revocations that were not seen to arrive.
+    pub unconfirmed: Vec<String>,
     pub warnings: Vec<String>,
     platform: PlatformClient,
     /// The teams that list the subject as a member.
@@ -50,13 +60,35 @@ pub struct Plan {
     block: Option<UserBlock>,
     /// When an earlier removal blocked the user.
     blocked_at: Option<Timestamp>,
-    ending: Vec<AccessRequest>,
+    /// The requests that the platform denies after the removal.
+    ending: Vec<Ending>,
+    /// The subject's uses of their groups' access, as `ends` describes them.
+    group_uses: Vec<String>,
+    /// The requests that this removal replaces, or that an earlier one has.
+    requested: Vec<Leftover>,
     /// Whether the platform has any record of the subject.
     is_known: bool,
     /// Whether the caller could search every namespace for leftovers.
     is_complete: bool,
     /// Whether the subject is the caller, or one of their groups.
     includes_caller: bool,
+}
+
+struct Ending {
+    request: AccessRequest,
+    /// Its line in [`Plan::ends`]. A request that has ended earlier has none.
+    description: Option<String>,
+}
+
+/// The result of a removal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Completion {
+    /// All known access has ended.
+    Ended,
+    /// The subject may still use something that the platform cannot end.
+    Partial,
+    /// A revocation has not arrived. The platform keeps trying.
+    Unconfirmed,
 }
 
 impl Plan {
@@ -82,10 +114,11 @@ impl Plan {
             ensure!(is_member, "you cannot block yourself; ask another owner of team {name}");
         } else if can_sign_in {
             let groups = holdings.admin_groups_of(&user).unwrap_or_else(|| holdings.admin_groups());
-            match plan.add_block(&holdings.namespace, groups).await {
+            match plan.add_block(&holdings.namespace, groups, &all).await {
                 Err(error) if !is_member => return Err(error),
                 Err(error) => {
-                    plan.warnings.push(format!("a group can still give them access: {}", errors::describe(&error)));
+                    let gap = format!("a group can still give them access: {}", errors::describe(&error));
+                    plan.add_group_gap(gap, &all);
                 }
                 Ok(()) => {}
             }
@@ -102,15 +135,9 @@ impl Plan {
         ensure!(!is_caller(platform, &user).await, "you cannot block yourself; ask another operator");
         // A mistyped name must not take the Secrets from the groups of every team.
         let groups = all.iter().filter_map(|holdings| holdings.admin_groups_of(&user)).flatten().collect();
-        plan.add_block(SYSTEM_NAMESPACE, groups).await?;
+        plan.add_block(SYSTEM_NAMESPACE, groups, &all).await?;
         let related: Vec<Holdings> = all.into_iter().filter(|holdings| holdings.knows(&plan.subject)).collect();
         Ok(plan.with_leftovers(&related).await)
-    }
-
-    /// Fails if a cascade would miss something.
-    pub fn check_cascade(&self) -> anyhow::Result<()> {
-        ensure!(self.is_complete, "your role cannot read what they have set up for others; ask an owner of the team");
-        Ok(())
     }
 
     /// Returns whether the plan blocks the user.
@@ -118,15 +145,48 @@ impl Plan {
         self.block.is_some()
     }
 
-    /// Removes the member, blocks the user, and waits until the access has ended.
-    pub async fn apply(&self) -> anyhow::Result<()> {
+    /// Returns whether a cascade would end more than the removal.
+    pub fn can_cascade(&self) -> bool {
+        self.requested.iter().chain(&self.leftovers).any(Leftover::cascades)
+    }
+
+    /// Makes the plan delete what the subject has set up for others, instead of replacing or leaving it.
+    pub fn cascade(&mut self) -> anyhow::Result<()> {
+        ensure!(self.is_complete, "your role cannot read what they have set up for others; ask an owner of the team");
+        self.requested.extend(self.leftovers.extract_if(.., |leftover| leftover.cascades()));
+        for leftover in &mut self.requested {
+            leftover.fate = Fate::Deleted;
+            self.ends.push(leftover.describe());
+        }
+        self.replaces.clear();
+        Ok(())
+    }
+
+    /// Removes the member, blocks the user, ends the tokens that they have requested, and waits until the clusters
+    /// have followed. It fails only if the removal itself does; [`Plan::completion`] tells the rest.
+    pub async fn apply(&mut self) -> anyhow::Result<()> {
         match &self.block {
             Some(block) if block.namespace().as_deref() == Some(SYSTEM_NAMESPACE) => {
                 self.block_everywhere(block).await?
             }
             _ => self.remove_from_teams().await?,
         }
-        self.wait_for_revocation().await
+
+        // The subject must lose the team's Secrets before those get new tokens.
+        self.confirm_removal().await;
+        self.end_requested().await;
+        Ok(())
+    }
+
+    /// Returns the result of an applied plan.
+    pub fn completion(&self) -> Completion {
+        if !self.unconfirmed.is_empty() {
+            return Completion::Unconfirmed;
+        }
+        if self.gaps.is_empty() && self.leftovers.iter().all(Leftover::is_for_review) {
+            return Completion::Ended;
+        }
+        Completion::Partial
     }
 
     /// Blocks first, because the block must hold even if a team cannot lose its only owner.
@@ -153,15 +213,82 @@ impl Plan {
         Ok(())
     }
 
-    /// Ends the leftovers that the subject has set up, and describes them. The others stay in `leftovers`.
-    pub async fn cascade(&mut self) -> anyhow::Result<Vec<String>> {
-        self.check_cascade()?;
-        let mut ended = Vec::new();
-        for leftover in &self.leftovers {
-            ended.extend(leftover.end(&self.platform).await?);
+    async fn confirm_removal(&mut self) {
+        let confirmation = Confirmation::start(&self.platform, self.includes_caller);
+        for team in &self.teams {
+            if let Err(error) = confirmation.roles(team).await {
+                self.unconfirmed.push(errors::describe(&error));
+            }
         }
-        self.leftovers.retain(|leftover| !leftover.cascades());
-        Ok(ended)
+        for Ending { request, description } in &self.ending {
+            if let Err(error) = confirmation.denial(request).await {
+                self.ends.retain(|line| Some(line) != description.as_ref());
+                self.unconfirmed.push(errors::describe(&error));
+            }
+        }
+
+        if self.group_uses.is_empty() {
+            return;
+        }
+        let exclusion = match &self.block {
+            Some(block) => confirmation.exclusion(block).await,
+            None => return self.ends.retain(|line| !self.group_uses.contains(line)),
+        };
+        if let Err(error) = exclusion {
+            self.ends.retain(|line| !self.group_uses.contains(line));
+            self.unconfirmed.push(errors::describe(&error));
+        }
+    }
+
+    /// Replaces or deletes what the subject has set up. One failure must not keep the other tokens alive.
+    async fn end_requested(&mut self) {
+        let mut changed = Vec::new();
+        for mut leftover in std::mem::take(&mut self.requested) {
+            let result = match leftover.fate {
+                Fate::Replaced => leftover.replace(&self.platform, &self.subject).await,
+                Fate::Deleted => leftover.delete(&self.platform).await,
+                Fate::ReplacedEarlier | Fate::Remains | Fate::ForReview => Ok(()),
+            };
+            let Err(error) = result else {
+                changed.push(leftover);
+                continue;
+            };
+            self.withdraw(&leftover);
+            self.warnings.push(errors::describe(&error));
+            leftover.fate = Fate::Remains;
+            self.leftovers.push(leftover);
+        }
+
+        let confirmation = Confirmation::start(&self.platform, self.includes_caller);
+        for leftover in &changed {
+            let Some(access) = leftover.access() else { continue };
+            match confirmation.arrival(access).await {
+                Ok(()) if leftover.fate == Fate::Replaced => self.wait_for_successor(access).await,
+                Ok(()) => {}
+                Err(error) => {
+                    self.withdraw(leftover);
+                    self.unconfirmed.push(errors::describe(&error));
+                }
+            }
+        }
+    }
+
+    /// Takes back the claim that a leftover has ended.
+    fn withdraw(&mut self, leftover: &Leftover) {
+        let description = leftover.describe();
+        self.ends.retain(|line| *line != description);
+        self.replaces.retain(|line| *line != description);
+    }
+
+    /// Warns unless the Secret of a replaced request has a new token.
+    async fn wait_for_successor(&mut self, access: &AccessRequest) {
+        let namespace = access.namespace().unwrap_or_default();
+        let name = access.name_any();
+        let decision = credentials::wait_for_decision(&self.platform, &namespace, &name, GRANT_TIMEOUT).await;
+        if !decision.is_ok_and(|successor| is_granted(&successor)) {
+            let hint = format!("run `allot explain access {name} -n {namespace}`");
+            self.warnings.push(format!("the new AccessRequest {namespace}/{name} is not granted; {hint}"));
+        }
     }
 
     /// A block of the subject would be in `namespace`.
@@ -191,19 +318,21 @@ impl Plan {
             subject,
             ends: Vec::new(),
             stops: Vec::new(),
+            replaces: Vec::new(),
             leftovers: Vec::new(),
+            gaps: Vec::new(),
+            unconfirmed: Vec::new(),
             warnings: Vec::new(),
             platform: platform.clone(),
             teams: Vec::new(),
             block: None,
             ending: Vec::new(),
+            group_uses: Vec::new(),
+            requested: Vec::new(),
         };
         for holdings in all {
             plan.add_memberships(holdings);
-            for held in holdings.held_by(&plan.subject) {
-                plan.ends.push(held.description);
-                plan.ending.extend(held.revoked.cloned());
-            }
+            plan.add_held_access(holdings);
         }
         // An exact name wins, although the caller may have meant a longer one that ends with it.
         for name in longer_names(&known, &plan.subject.name) {
@@ -230,89 +359,103 @@ impl Plan {
         self.teams.push(team);
     }
 
+    fn add_held_access(&mut self, holdings: &Holdings) {
+        for held in holdings.held_by(&self.subject) {
+            self.ends.push(held.description.clone());
+            match held.revoked {
+                Some(request) => {
+                    self.ending.push(Ending { request: request.clone(), description: Some(held.description) })
+                }
+                None => self.group_uses.push(held.description),
+            }
+        }
+        for request in holdings.denied_to(&self.subject) {
+            self.ending.push(Ending { request: request.clone(), description: None });
+        }
+    }
+
+    /// Records what a group still gives the user. It is only a warning if no group of a team can include them.
+    fn add_group_gap(&mut self, gap: String, all: &[Holdings]) {
+        if all.iter().any(|holdings| holdings.may_include_through_group(&self.subject.name)) {
+            self.gaps.push(gap);
+        } else {
+            self.warnings.push(gap);
+        }
+    }
+
     /// `groups` may give the user the team's Secrets.
-    async fn add_block(&mut self, namespace: &str, groups: BTreeSet<String>) -> anyhow::Result<()> {
+    async fn add_block(&mut self, namespace: &str, groups: BTreeSet<String>, all: &[Holdings]) -> anyhow::Result<()> {
         let is_external = sign_in::login_info(&self.platform).await.is_ok_and(|info| info.platform.is_some());
         let is_invited = team_of_invited(&self.subject.name).is_some();
         // An external API server ignores blocks, so only the withdrawal of the groups' roles keeps the Secrets safe.
         let has_gap = is_external && !is_invited;
         let guarded = if has_gap { Vec::from_iter(groups) } else { Vec::new() };
         let block = blocks::render(namespace, &self.subject.name, guarded);
-        self.add_preview(&block).await?;
+        self.add_preview(blocks::preview(&self.platform, &block).await?);
         if has_gap {
-            self.warnings.push(describe_external_gap(&block));
+            self.add_group_gap(describe_external_gap(&block), all);
         }
         self.block = Some(block);
         Ok(())
     }
 
     async fn with_leftovers(mut self, all: &[Holdings]) -> Plan {
-        if self.block.is_none() && self.subject.kind == SubjectKind::User {
-            self.preview_without_block(all).await;
+        // The preview of a block has covered these.
+        if self.block.is_none() {
+            let ending: Vec<AccessRequest> = self.ending.iter().map(|ending| ending.request.clone()).collect();
+            for access in &ending {
+                self.preview_revocation(access).await;
+            }
         }
+
         for holdings in all {
-            match leftovers::find(&self.platform, holdings, &self.subject, self.blocked_at).await {
-                Some(found) => self.leftovers.extend(found),
-                None => {
-                    self.is_complete = false;
-                    self.warnings.push(describe_unreadable(&holdings.namespace));
-                }
+            let Some(found) = leftovers::find(&self.platform, holdings, &self.subject, self.blocked_at).await else {
+                self.is_complete = false;
+                self.gaps.push(describe_unreadable(&holdings.namespace));
+                continue;
+            };
+            for leftover in found {
+                self.add_leftover(leftover).await;
             }
         }
         self
     }
 
-    /// A removal that needs no block stops the same objects as a block.
-    async fn preview_without_block(&mut self, all: &[Holdings]) {
-        if self.ending.is_empty() {
+    async fn add_leftover(&mut self, leftover: Leftover) {
+        if let Some(access) = leftover.access() {
+            // A replacement would turn the access of a leaving member into that of a guest.
+            if self.ending.iter().any(|ending| ending.request.uid() == access.uid()) {
+                return;
+            }
+            if leftover.fate == Fate::Replaced {
+                self.preview_revocation(access).await;
+                self.replaces.push(leftover.describe());
+            }
+        }
+
+        match leftover.fate {
+            Fate::Replaced | Fate::ReplacedEarlier | Fate::Deleted => self.requested.push(leftover),
+            Fate::Remains | Fate::ForReview => self.leftovers.push(leftover),
+        }
+    }
+
+    async fn preview_revocation(&mut self, access: &AccessRequest) {
+        if !revocation::is_live(access) {
             return;
         }
-        for holdings in all {
-            let block = blocks::render(&holdings.namespace, &self.subject.name, Vec::new());
-            if let Err(error) = self.add_preview(&block).await {
+        let scope = Scope::new(self.platform.clone(), access.namespace().as_deref(), Duration::ZERO);
+        match revocation::preview(&scope, access).await {
+            Ok(preview) => self.add_preview(preview),
+            Err(error) => {
                 let cause = errors::describe(&error);
-                self.warnings.push(format!("the clusters were not searched for webhooks and token Secrets: {cause}"));
+                self.warnings.push(format!("a cluster was not searched for webhooks and token Secrets: {cause}"));
             }
         }
     }
 
-    async fn add_preview(&mut self, block: &UserBlock) -> anyhow::Result<()> {
-        let preview = blocks::preview(&self.platform, block).await?;
+    fn add_preview(&mut self, preview: Preview) {
         self.stops.extend(preview.stops);
         self.warnings.extend(preview.warnings);
-        Ok(())
-    }
-
-    async fn wait_for_revocation(&self) -> anyhow::Result<()> {
-        let deadline = Instant::now() + REVOCATION_TIMEOUT;
-        for access in &self.ending {
-            let namespace = access.namespace().unwrap_or_default();
-            let name = access.name_any();
-            let api = Api::<AccessRequest>::namespaced(self.platform.client.clone(), &namespace);
-            while let Some(doubt) = revocation_doubt(api.get(&name).await, self.includes_caller) {
-                if Instant::now() > deadline {
-                    bail!(
-                        "{} was removed, but AccessRequest {namespace}/{name} {doubt}; check that the controllers \
-                         run, and run `allot explain access {name} -n {namespace}`",
-                        self.subject
-                    );
-                }
-                tokio::time::sleep(POLL_INTERVAL).await;
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Returns why a read of an AccessRequest does not show that its access has ended.
-fn revocation_doubt(read: kube::Result<AccessRequest>, has_removed_caller: bool) -> Option<String> {
-    match read {
-        Ok(access) if is_granted(&access) => Some("is still granted".to_owned()),
-        Ok(_) => None,
-        Err(kube::Error::Api(status)) if status.code == 404 => None,
-        // A caller who has removed themselves can no longer read it, and an invited one can no longer sign in.
-        Err(kube::Error::Api(status)) if has_removed_caller && matches!(status.code, 401 | 403) => None,
-        Err(error) => Some(format!("may still be granted: {}", errors::explain(&error))),
     }
 }
 
@@ -369,30 +512,4 @@ fn describe_external_gap(block: &UserBlock) -> String {
     }
     let groups = sanitize(&block.spec.groups.join(", ")).into_owned();
     format!("{gap}. Therefore nobody gets the team's Secrets through {groups} until you run `allot unblock`")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn doubt(code: u16, has_removed_caller: bool) -> Option<String> {
-        let status = kube::core::Status { code, message: "failure".to_owned(), ..Default::default() };
-        revocation_doubt(Err(kube::Error::Api(Box::new(status))), has_removed_caller)
-    }
-
-    #[test]
-    fn outage_is_no_proof_that_access_has_ended() {
-        assert_eq!(doubt(404, false), None);
-        for code in [429, 500, 503] {
-            assert_eq!(doubt(code, true).as_deref(), Some("may still be granted: failure"));
-        }
-    }
-
-    #[test]
-    fn refusal_is_proof_only_for_a_caller_who_has_removed_themselves() {
-        for code in [401, 403] {
-            assert_eq!(doubt(code, true), None);
-            assert!(doubt(code, false).is_some(), "{code}");
-        }
-    }
 }

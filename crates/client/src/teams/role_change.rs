@@ -2,12 +2,13 @@
 
 use allotment_api::requests::{AccessSubject, SubjectKind};
 use allotment_api::tenancy::InvitationState;
-use allotment_api::tenancy::names::team_of_invited;
+use allotment_api::tenancy::names::{CREATOR, team_of_invited};
+use anyhow::Context as _;
 use kube::ResourceExt as _;
 
 use crate::connection::PlatformClient;
 use crate::teams::members::{RoleChange, find_member, is_admin, roles_of};
-use crate::teams::offboarding::{Leftover, leftovers_of};
+use crate::teams::offboarding::{Leftover, confirm_demotion, leftovers_of};
 
 impl RoleChange {
     pub fn old_roles(&self) -> Vec<&str> {
@@ -42,6 +43,19 @@ impl RoleChange {
             warnings.push(format!("{namesake} is another member, whose role has not changed"));
         }
         warnings
+    }
+
+    /// Fails unless the access that a demotion ends has ended in the clusters.
+    pub async fn confirm(&self, platform: &PlatformClient) -> anyhow::Result<()> {
+        let was_creator = self.old_roles().contains(&CREATOR);
+        let is_creator = self.new_roles().contains(&CREATOR);
+        if !self.is_demotion() && (is_creator || !was_creator) {
+            return Ok(());
+        }
+        let confirmed = confirm_demotion(platform, &self.after, &self.subject).await;
+        confirmed.with_context(|| {
+            format!("the role of {} has changed, but their earlier access may not have ended", self.subject)
+        })
     }
 
     /// Returns the credentials and access that outlast a demotion.

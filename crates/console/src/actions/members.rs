@@ -38,6 +38,7 @@ pub(super) async fn set_role(cx: &Context, form: &Form) -> Result<Reply, Problem
     let name = project.name_any();
     let team = Team { platform: &cx.platform, name: &name };
     let change = team.add(&form.member()?, Some(role(form)?)).await?;
+    change.confirm(&cx.platform).await?;
 
     let subject = &change.subject;
     let old = change.old_roles().join(", ");

@@ -1,6 +1,9 @@
-//! The action that ends a person's or a group's access to a team, and the plan that precedes it.
+//! The action that ends a person's or a group's access to a team, and the previews of a removal and a revocation.
 
-use allotment_client::teams::offboarding::{Leftover, Plan};
+use allotment_api::requests::AccessRequest;
+use allotment_client::access::revocation;
+use allotment_client::calls::scope::Scope;
+use allotment_client::teams::offboarding::{Completion, Leftover, Plan};
 use kube::ResourceExt as _;
 use maud::{Markup, html};
 use serde_json::json;
@@ -26,15 +29,28 @@ pub(super) async fn preview(cx: &Context, form: &Form) -> Result<Reply, Problem>
         div.stack {
             input type="hidden" name=(PLANNED) value=(fingerprint(&plan));
             (section(&format!("This ends for {}", plan.subject), &plan.ends))
+            @if plan.blocks() {
+                p { "This also blocks them in the team, even if a group includes them, until you select Unblock." }
+            }
+            (section("This gets new tokens in your name", &plan.replaces))
             (section("This stops working", &plan.stops))
-            (warnings(&plan.warnings))
+            (warnings(&[plan.warnings.as_slice(), &plan.gaps].concat()))
             @if !plan.leftovers.is_empty() {
                 (leftovers(&plan.leftovers))
             }
-            @if plan.leftovers.iter().any(Leftover::cascades) {
+            @if plan.can_cascade() {
                 (checkbox("cascade", "true", false, "Also end what they set up for others", cascade_hint))
             }
         }
+    }))
+}
+
+/// Shows the webhooks and token Secrets that would stop with an AccessRequest.
+pub(super) async fn preview_revocation(scope: &Scope, access: &AccessRequest) -> Result<Reply, Problem> {
+    let preview = revocation::preview(scope, access).await?;
+    Ok(Reply::html(html! {
+        (section("This stops working", &preview.stops))
+        (warnings(&preview.warnings))
     }))
 }
 
@@ -43,25 +59,24 @@ pub(super) async fn remove(cx: &Context, form: &Form) -> Result<Reply, Problem> 
     if form.get(PLANNED) != fingerprint(&plan) {
         return Err(Problem::Invalid("Wait for the plan, and review it first.".to_owned()));
     }
+    if form.get("cascade") == "true" {
+        plan.cascade()?;
+    }
     plan.apply().await?;
-    // The removal has happened, so a later failure must not hide its result.
-    let cascaded = if form.get("cascade") == "true" { plan.cascade().await } else { Ok(Vec::new()) };
-    let cascaded = cascaded.map_err(Problem::from);
-    let title = if !plan.leftovers.is_empty() || cascaded.is_err() {
-        "Access has not fully ended"
-    } else if !plan.warnings.is_empty() {
-        // A warning can mean that the user could not see everything that remains.
-        "Removed, with warnings"
-    } else {
-        "Access has ended"
+
+    let title = match plan.completion() {
+        Completion::Partial | Completion::Unconfirmed => "Access has not fully ended",
+        Completion::Ended if plan.warnings.is_empty() => "Access has ended",
+        Completion::Ended => "Removed, with warnings",
     };
+    let unconfirmed = html! { @for cause in &plan.unconfirmed { (ui::sentence(cause)) } };
     let body = html! {
         p { "Removed " (plan.subject.to_string()) " from team " (form.get("team")) "." }
-        @match &cascaded {
-            Ok(ended) => (section("This has also ended", ended)),
-            Err(problem) => (ui::notice(Tone::Bad, problem.title(), ui::sentences(&problem.to_string()))),
-        }
-        (warnings(&plan.warnings))
+        @if plan.blocks() { p { "They stay blocked in the team until you select Unblock, or add them again." } }
+        @if !plan.unconfirmed.is_empty() { (ui::notice(Tone::Bad, "This has not ended yet", unconfirmed)) }
+        (section("This has ended", &plan.ends))
+        (section("This has new tokens, so its users need a new kubeconfig", &plan.replaces))
+        (warnings(&[plan.warnings.as_slice(), &plan.gaps].concat()))
         @if !plan.leftovers.is_empty() { (leftovers(&plan.leftovers)) }
     };
     Ok(Reply::report(title, body))

@@ -142,6 +142,7 @@ fn revoke(cx: &Context, key: &ObjectKey, access: &AccessRow) -> Markup {
     let button = Button { label: "Revoke", action: "revoke", fields: &fields, is_destructive: true };
     let body = html! {
         p { "Every kubeconfig for this access stops working. The cluster and its data remain." }
+        div.preview data-preview="preview-revocation" data-keep {}
         (ui::command(cx, &["kubectl", "delete", "accessrequest", &key.name, "-n", &key.namespace]))
     };
     ui::dialog(&format!("revoke-{}", access.uid), &button, &format!("Revoke access {key}?"), body)

@@ -13,12 +13,13 @@ use allotment_client::access::roles::Role;
 use allotment_client::access::sharing::{
     ClusterType, REMAINING_IN_PODS, delete_account, ensure_account, kubeconfig, remaining_access, revoke,
 };
-use allotment_client::access::{credentials, person};
+use allotment_client::access::{credentials, person, revocation};
 use allotment_client::calls::scope::Scope;
 use allotment_client::clusters::request_status;
 use allotment_client::connection::{self, Target};
 use allotment_client::hosts::opening::Opening;
 use allotment_core::requests::has_local_nodes;
+use allotment_machinery::printable::sanitize;
 use allotment_pki::KubeconfigUser;
 use allotment_system::exit::Outcome;
 use allotment_system::net;
@@ -27,7 +28,8 @@ use anyhow::{Context as _, anyhow};
 use k8s_openapi::api::rbac::v1 as rbac;
 
 use crate::cli::ShareCluster;
-use crate::output::note;
+use crate::commands::offboarding::{STOPS, section};
+use crate::output::{self, note};
 
 /// Grants or revokes a colleague's access.
 pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
@@ -55,9 +57,17 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
     let revoke_command = format!("allot share cluster {selector} --with {} --revoke", quote(person));
     if arguments.revoke {
         let access = scope.get::<AccessRequest>(&name).await?.filter(|access| refers_to(access, &request));
+        if access.is_none() {
+            revocation::check_earlier(&scope, &request, &name).await?;
+        }
         let access = access.with_context(|| {
             format!("cluster {cluster} is not shared with {person}; run `allot get clusters {selector} -o wide` for the names")
         })?;
+        announce_revocation(&scope, std::slice::from_ref(&access), arguments.dry_run).await?;
+        if arguments.dry_run {
+            return Ok(());
+        }
+
         revoke(&scope, &access).await?;
         note(&format!("Revoked {person}'s access to cluster {cluster}."));
         warn_of_remaining(person, &remaining_access(&scope, &request, &access).await);
@@ -141,6 +151,28 @@ async fn check_can_renew(scope: &Scope, name: &str) -> anyhow::Result<()> {
         )),
         Err(error) => Err(scope.error::<rbac::Role>(name, &error)),
     }
+}
+
+/// Lists the webhooks and token Secrets that stop with these AccessRequests.
+pub(super) async fn announce_revocation(scope: &Scope, revoked: &[AccessRequest], is_dry_run: bool) -> Outcome {
+    let mut stops = Vec::new();
+    for access in revoked {
+        let preview = revocation::preview(scope, access).await?;
+        stops.extend(preview.stops);
+        for warning in &preview.warnings {
+            note(&format!("warning: {}", sanitize(warning)));
+        }
+    }
+
+    if is_dry_run {
+        let list = section("This would stop:", &stops);
+        let list = list.as_deref().unwrap_or("No webhook or token Secret is known to depend on the access.");
+        return output::data(&format!("Dry run. Nothing has changed.\n{list}"));
+    }
+    if let Some(list) = section(STOPS, &stops) {
+        note(&list);
+    }
+    Ok(())
 }
 
 pub(super) fn warn_of_remaining(person: &str, remaining: &[&str]) {

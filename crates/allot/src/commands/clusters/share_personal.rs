@@ -3,10 +3,10 @@
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::{AccessRequest, AccessSubject, ClusterRequest, SubjectKind};
 use allotment_client::access::own_access::{is_logical, personal_name, token_name};
-use allotment_client::access::person;
 use allotment_client::access::role_access::RoleAccess;
 use allotment_client::access::roles::Role;
-use allotment_client::access::sharing::remaining_access;
+use allotment_client::access::sharing::{self, remaining_access};
+use allotment_client::access::{person, revocation};
 use allotment_client::calls::scope::Scope;
 use allotment_client::hosts::opening::Opening;
 use allotment_client::login::Login;
@@ -15,9 +15,10 @@ use allotment_client::teams::team_list;
 use allotment_system::exit::Outcome;
 use allotment_system::shell::quote;
 use anyhow::anyhow;
+use futures::future::join_all;
 use kube::ResourceExt as _;
 
-use super::share::warn_of_remaining;
+use super::share::{announce_revocation, warn_of_remaining};
 use crate::cli::ShareCluster;
 use crate::output::note;
 
@@ -65,7 +66,7 @@ pub(super) async fn run(
     let team_roles = team.as_ref().map(|team| roles_of(&team.spec, subject)).unwrap_or_default();
     if arguments.revoke {
         let is_team_admin = team_roles.iter().any(|role| is_admin(role));
-        return revoke(scope, request, subject, existing, is_team_admin).await;
+        return revoke(scope, request, subject, existing, is_team_admin, arguments.dry_run).await;
     }
 
     let selector = scope.arguments(&cluster);
@@ -117,6 +118,7 @@ async fn revoke(
     subject: &AccessSubject,
     personal: Option<AccessRequest>,
     is_team_admin: bool,
+    is_dry_run: bool,
 ) -> Outcome {
     let cluster = request.name_any();
     let mut revoked = Vec::from_iter(personal);
@@ -126,12 +128,20 @@ async fn revoke(
         revoked.extend(token);
     }
     let Some(last) = revoked.last() else {
+        for name in [personal_name(&cluster, subject), token_name(&cluster, &subject.name)] {
+            revocation::check_earlier(scope, request, &name).await?;
+        }
         let fix = format!("run `allot get clusters {} -o wide` for the names", scope.arguments(&cluster));
         return Err(anyhow!("cluster {cluster} is not shared with {subject}; {fix}").into());
     };
-    for access in &revoked {
-        scope.delete(access).await?;
+    announce_revocation(scope, &revoked, is_dry_run).await?;
+    if is_dry_run {
+        return Ok(());
     }
+
+    // One revocation that does not arrive must not keep the other from starting.
+    let results = join_all(revoked.iter().map(|access| sharing::revoke(scope, access))).await;
+    results.into_iter().collect::<anyhow::Result<()>>()?;
 
     note(&format!("Revoked the access of {subject} to cluster {cluster}."));
     if is_team_admin {

@@ -62,18 +62,20 @@ enum Credential {
     OfJob,
     /// The file that they sent to a colleague.
     OfColleague,
+    /// The token that the job's Secret has after the removal.
+    Renewed,
 }
 
 /// Each way of leaving, and the credentials that outlast it.
 const CASES: [(Membership, Leaving, &[Credential]); 8] = {
     use Credential::*;
     [
-        (Membership::Invited, Leaving::Removal, &[OfJob, OfColleague]),
-        (Membership::Named, Leaving::Removal, &[OfJob, OfColleague]),
-        (Membership::ThroughGroup, Leaving::Removal, &[OfJob, OfColleague]),
+        (Membership::Invited, Leaving::Removal, &[]),
+        (Membership::Named, Leaving::Removal, &[]),
+        (Membership::ThroughGroup, Leaving::Removal, &[]),
         // A viewer can still be given access.
         (Membership::Named, Leaving::Demotion, &[SharedWithThem, SharedWithTheirGroup, OfJob, OfColleague]),
-        (Membership::ThroughGroup, Leaving::GroupRemoval, &[OfJob, OfColleague]),
+        (Membership::ThroughGroup, Leaving::GroupRemoval, &[]),
         (Membership::ThroughGroup, Leaving::TeamDeletion, &[]),
         // An ID token and a personal token expire on their own, long before a real timeout.
         (
@@ -81,7 +83,7 @@ const CASES: [(Membership, Leaving, &[Credential]); 8] = {
             Leaving::Expiry,
             &[Login, Personal, PersonalStream, SharedWithThem, SharedWithTheirGroup, Webhook, OfJob, OfColleague],
         ),
-        (Membership::ThroughGroup, Leaving::PlatformBlock, &[OfJob, OfColleague]),
+        (Membership::ThroughGroup, Leaving::PlatformBlock, &[]),
     ]
 };
 
@@ -121,7 +123,15 @@ async fn every_credential_ends_with_every_way_of_leaving() {
         match leaving {
             Leaving::Expiry => case.check_return().await,
             Leaving::TeamDeletion => {}
-            _ => assert!(listed.contains("allot access job ") && listed.contains("allot access own.bob "), "{listed}"),
+            Leaving::Demotion => {
+                assert!(listed.contains("allot access job ") && listed.contains("allot access own.bob "), "{listed}");
+            }
+            _ => {
+                assert!(listed.contains("that they could read") && !listed.contains("allot access job "), "{listed}");
+                let renewed = fixture.operate(&format!("access job -n {} --static", case.namespace), "");
+                case.probes.push((Credential::Renewed, Probe::Read(client_from(&renewed).await)));
+                case.expect("after the replacement", |it| it == Credential::Renewed).await;
+            }
         }
         if leaving == Leaving::GroupRemoval {
             fixture.operate(&format!("team remove {} --group {GROUP} --cascade", case.team), "AccessRequest garden-");
@@ -218,13 +228,13 @@ impl<'a> Case<'a> {
             }
         };
         let preview = fixture.operate(&format!("{remove} --dry-run"), "Nothing has changed");
-        let mut expected = vec!["to cluster own", "to cluster other", "allot access job "];
+        let mut expected = vec!["to cluster own", "to cluster other", "/job: the token for cluster own"];
         if leaving != Leaving::GroupRemoval {
             expected.extend(["ValidatingWebhookConfiguration theirs", "token Secret default/theirs"]);
         }
         assert!(expected.iter().all(|text| preview.contains(text)), "{preview}");
         self.expect("after the dry run", |_| true).await;
-        fixture.operate(&remove, "Their access has not fully ended")
+        fixture.remove_partly(&remove, "Their access has not fully ended")
     }
 
     async fn expect(&self, when: &str, should_work: impl Fn(Credential) -> bool) {
@@ -259,7 +269,7 @@ impl<'a> Case<'a> {
             Leaving::Removal => (format!("team remove {team} --user {user}"), format!("unblock {user} --team {team}")),
             _ => (format!("block {user}"), format!("unblock {user}")),
         };
-        fixture.operate(&format!("{remove} --cascade"), "AccessRequest garden-");
+        fixture.remove_partly(&format!("{remove} --cascade"), "AccessRequest garden-");
         self.expect("after the cascade", |_| false).await;
         fixture.operate(&unblock, "Lifted");
         person.sees("create cluster again --write-kubeconfig -", "Created").await;
@@ -312,7 +322,7 @@ async fn create_tokens(cluster: &Client) -> (String, String) {
     (created.unwrap_or_default(), String::from_utf8(stored.expect("a token")).expect("text"))
 }
 
-async fn install_webhook(cluster: &Client) {
+pub(super) async fn install_webhook(cluster: &Client) {
     let rule = json!({"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["configmaps"]});
     let webhook = json!({"name": "theirs.example.com", "admissionReviewVersions": ["v1"], "sideEffects": "None",
         "clientConfig": {"service": {"namespace": "default", "name": "missing"}}, "rules": [rule]});

@@ -5,8 +5,55 @@ use k8s_openapi::api::rbac::v1::RoleBinding;
 use kube::Api;
 use serde_json::json;
 
-use super::{Fixture, job_access, read, wait_for_rejection};
-use crate::harness::{client, client_from, create, kube_apiserver_in_soak};
+use super::{Fixture, Person, job_access, read, wait_for_rejection};
+use crate::create_cluster::check_command;
+use crate::existing::{apply_example, kubernetes};
+use crate::harness::{allot, client, client_from, create, is_external, kube_apiserver_in_soak};
+
+/// The exit code of a removal after which the person may still use something.
+const ACCESS_REMAINS: i32 = 3;
+
+impl Person<'_> {
+    /// Runs a removal that leaves something.
+    #[track_caller]
+    fn removes_partly(&self, line: &str, expected: &str) -> String {
+        check_command(&mut self.command(), line, ACCESS_REMAINS, expected)
+    }
+}
+
+impl Fixture {
+    /// Runs a removal of the operator that leaves something.
+    #[track_caller]
+    pub(super) fn remove_partly(&self, line: &str, expected: &str) -> String {
+        check_command(allot(&self.env).env("KUBECONFIG", self.env.kubeconfig()), line, ACCESS_REMAINS, expected)
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn removal_ends_the_tokens_that_a_member_has_requested_and_their_secrets_get_new_ones() {
+    kube_apiserver_in_soak!();
+    let fixture = Fixture::new().await;
+    let (owner, jane) = (fixture.member("boss", "--team shop --role owner"), fixture.member("jane", "--team shop"));
+    jane.can("create cluster dev", "Created");
+    create(
+        &Api::<AccessRequest>::namespaced(client(&jane.kubeconfig()).await, "garden-shop"),
+        job_access("job", "dev"),
+    )
+    .await;
+    let of_job = client_from(&jane.can("access job --wait --static", "")).await;
+    let of_laptop = client_from(&jane.can("share cluster dev --with laptop --static --write-kubeconfig -", "")).await;
+
+    owner.can("team remove shop --user jane --dry-run", "AccessRequest garden-shop/dev.laptop");
+    assert_eq!(read(&of_job).await, 200);
+    let listed = owner.can("team remove shop --user jane", "This has new tokens");
+    assert_eq!(listed, "");
+    assert_eq!([read(&of_job).await, read(&of_laptop).await], [401, 401]);
+    let renewed = client_from(&owner.can("access job --static", "")).await;
+    assert_eq!(read(&renewed).await, 200);
+
+    owner.can("team remove shop --user jane", "Removed");
+    assert_eq!(read(&renewed).await, 200, "a second removal replaces nothing");
+}
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs kubectl"]
@@ -27,22 +74,24 @@ async fn printed_commands_replace_what_a_removed_owner_has_set_up() {
     let (is_created, output) = boss.shell("kubectl create serviceaccount deployer");
     assert!(is_created, "{output}");
 
-    let listed = jane.can("team remove shop --user boss", "Their access has not fully ended");
-    assert_eq!(read(&of_job).await, 200, "a job outlasts its author");
+    let of_ci = client_from(&jane.can("share cluster dev --with ci --static --write-kubeconfig -", "")).await;
+    let replaced = "the access to cluster dev that they gave to user invited:shop:viewer";
+    let listed = jane.removes_partly("team remove shop --user boss", replaced);
+    assert_eq!([read(&of_job).await, read(&of_ci).await], [401, 200]);
     let expected = [
-        "allot access job -n garden-shop --replace",
-        "--replace   # the access to cluster dev that they gave to user invited:shop:viewer",
-        "allot access dev.bob--at-example.com -n garden-shop --replace",
+        "allot access dev.ci -n garden-shop --replace   # a token for cluster dev that they could read",
         "kubectl edit accesspolicy door -n garden-shop   # they created this policy, which admits the namespaces garden-blog",
         "allot team remove shop --user system:serviceaccount:garden-shop:default",
         "kubectl get serviceaccount deployer ",
     ];
     assert!(expected.iter().all(|text| listed.contains(text)), "{listed}");
-    for line in listed.lines().filter(|line| !line.starts_with("kubectl edit")) {
+    // The ServiceAccount was an admin, so its removal has leftovers of its own.
+    jane.removes_partly("team remove shop --user system:serviceaccount:garden-shop:default", "Removed");
+    for line in listed.lines().filter(|line| !line.starts_with("kubectl edit") && !line.starts_with("allot team")) {
         let (has_run, output) = jane.shell(line);
         assert!(has_run, "{line}: {output}");
     }
-    wait_for_rejection(&of_job).await;
+    wait_for_rejection(&of_ci).await;
     assert_eq!(read(&client_from(&jane.can("access job --wait --static", "")).await).await, 200);
     let (_, requesters) = jane.shell("kubectl get accessrequests job -o jsonpath={.spec.requestedBy.username}");
     assert_eq!(requesters, "invited:shop:jane");
@@ -64,7 +113,7 @@ async fn cascade_ends_policies_and_account_members_but_not_a_teammates_access() 
     create(&Api::<RoleBinding>::namespaced(client(&fixture.env.kubeconfig()).await, "garden-shop"), binding).await;
     fixture.operate("team remove shop --user boss --dry-run", "kubectl edit rolebinding extra");
 
-    let listed = jane.can("team remove shop --user boss --cascade", "AccessPolicy garden-shop/door");
+    let listed = jane.removes_partly("team remove shop --user boss --cascade", "AccessPolicy garden-shop/door");
     assert!(listed.contains("that they could read") && listed.lines().count() == 1, "{listed}");
     let policies = Api::<AccessPolicy>::namespaced(client(&jane.kubeconfig()).await, "garden-shop");
     assert_eq!(policies.get_opt("door").await.expect("a read"), None);
@@ -123,7 +172,74 @@ async fn second_removal_cascades_also_to_a_deleted_cluster_and_a_dry_run_refuses
     manager.cannot("team remove shop --user fay --cascade", "ask an owner");
     fay.can("whoami", "invited:shop:fay");
     owner.can("team remove shop --user fay", "run this command again with --cascade");
-    assert_eq!(read(&of_job).await, 200);
+    assert_eq!(read(&of_job).await, 401);
+    let renewed = client_from(&owner.can("access dev.job --static", "")).await;
     owner.can("team remove shop --user fay --cascade", "AccessRequest garden-shop/waiting");
-    wait_for_rejection(&of_job).await;
+    wait_for_rejection(&renewed).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn revocation_first_lists_the_webhooks_that_it_stops() {
+    kube_apiserver_in_soak!();
+    let fixture = Fixture::new().await;
+    let jane = fixture.member("jane", "--team shop");
+    jane.can("create cluster dev", "Created");
+    let share = "share cluster dev --with bob --role cluster-admin --static --write-kubeconfig -";
+    let of_bob = client_from(&jane.can(share, "")).await;
+    super::leaving::install_webhook(&of_bob).await;
+
+    let webhook = "ValidatingWebhookConfiguration theirs in cluster garden-shop/dev";
+    jane.can("share cluster dev --with bob --revoke --dry-run", webhook);
+    fixture.operate("team remove shop --user jane --dry-run", webhook);
+    assert_eq!(read(&of_bob).await, 200);
+    jane.can("share cluster dev --with bob --revoke", &format!("{webhook}\nRevoked"));
+    assert_eq!(read(&of_bob).await, 401);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn removal_is_partial_while_a_group_or_an_unseen_credential_may_give_access() {
+    kube_apiserver_in_soak!();
+    let fixture = Fixture::new().await;
+    fixture.member("fay", "--team shop");
+    let manager = fixture.member("hr", "--team shop --role uam");
+    manager.removes_partly("team remove shop --user fay", "you cannot read the credentials");
+
+    fixture.operate("team add shop --group developers", "Added");
+    if is_external() {
+        fixture.remove_partly("block omar", "their groups still let them read");
+    } else {
+        fixture.operate("block omar", "Blocked");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs kube-apiserver"]
+async fn commands_fail_until_a_revocation_has_reached_the_cluster() {
+    kube_apiserver_in_soak!();
+    let fixture = Fixture::new().await;
+    let mut target = kubernetes(&fixture.env).await;
+    let kubeconfig = std::fs::read_to_string(target.kubeconfig()).expect("a kubeconfig");
+    apply_example(&client(&fixture.env.kubeconfig()).await, &kubeconfig).await;
+    fixture.operate_until("create cluster first -p team-workload --write-kubeconfig -", 0, "").await;
+    let jane = fixture.member("jane", "--team shop");
+    let of_jane = jane.cluster("dev -p team-workload --role edit --static").await;
+    let share = "share cluster dev --with bob --role edit --static --write-kubeconfig -";
+    let of_bob = client_from(&jane.can(share, "")).await;
+
+    target.kill_apiserver();
+    jane.cannot("share cluster dev --with bob --role view --static --timeout 3s", "still has the role edit");
+    // A tenant cannot read the shared Cluster, and the operator can.
+    let outstanding = "has not reached its cluster, so its credentials may work until 2";
+    jane.cannot("share cluster dev --with bob --revoke --timeout 3s", outstanding);
+    let operator_fails = |line: &str| {
+        check_command(allot(&fixture.env).env("KUBECONFIG", fixture.env.kubeconfig()), line, 1, outstanding);
+    };
+    operator_fails("share cluster dev -n garden-shop --with bob --revoke");
+    operator_fails("team remove shop --user jane");
+    operator_fails("block jane");
+
+    target.restart_apiserver().await.expect("kube-apiserver restarts");
+    fixture.operate_until("team remove shop --user jane", 0, "Removed").await;
+    wait_for_rejection(&of_jane).await;
+    wait_for_rejection(&of_bob).await;
 }

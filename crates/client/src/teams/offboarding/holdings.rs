@@ -125,6 +125,32 @@ impl Holdings {
         held
     }
 
+    /// Returns the subject's requests that are denied already. Their revocation may not have reached the cluster.
+    pub(super) fn denied_to<'a>(&'a self, subject: &'a AccessSubject) -> impl Iterator<Item = &'a AccessRequest> {
+        let denied =
+            self.all_access().filter(move |access| access.is_denied() && access.holder.as_ref() == Some(subject));
+        denied.map(|access| &access.request)
+    }
+
+    /// Returns whether a group of the team may include the user.
+    pub(super) fn may_include_through_group(&self, user: &str) -> bool {
+        let members = self.member_groups(|_| true);
+        self.groups_of(user).map_or(!members.is_empty(), |groups| !groups.is_disjoint(&members))
+    }
+
+    /// Returns whether a request's author leaves with the subject. An admin of the team outlasts one of their groups.
+    pub(super) fn is_requested_by(&self, access: &Access, subject: &AccessSubject) -> bool {
+        let Some(requester) = &access.request.spec.requested_by else { return false };
+        if !subject.includes(&requester.username, &requester.groups) {
+            return false;
+        }
+        let Some(project) = self.project.as_ref().filter(|_| subject.kind == SubjectKind::Group) else { return true };
+
+        let mut groups = requester.groups.clone();
+        groups.retain(|group| *group != subject.name);
+        !Team::from(project).roles_of(&requester.username, &groups).into_iter().any(is_admin)
+    }
+
     /// Returns the team's groups that have a role for which `has_role` is true.
     pub(super) fn member_groups(&self, has_role: impl Fn(&str) -> bool) -> BTreeSet<String> {
         let Some(project) = &self.project else { return BTreeSet::new() };
@@ -201,6 +227,12 @@ impl Access {
         has_expired || self.request.annotations().contains_key(HOLDER_LEFT)
     }
 
+    /// Returns whether the holder has requested the access.
+    pub(super) fn is_requesters_own(&self) -> bool {
+        let requester = self.request.spec.requested_by.as_ref();
+        self.holder.as_ref().zip(requester).is_some_and(|(holder, requester)| holder.name == requester.username)
+    }
+
     pub(super) fn is_for_member(&self) -> bool {
         self.request.annotations().contains_key(FOR_MEMBER)
     }
@@ -216,7 +248,7 @@ impl Access {
         groups.retain(|it| it != group);
         let remaining = team.roles_of(&holder.name, &groups);
         // Requesting one's own access needs more than receiving it.
-        let is_own = self.request.spec.requested_by.as_ref().is_some_and(|it| it.username == holder.name);
+        let is_own = self.is_requesters_own();
         let is_still_covered = remaining.iter().any(|role| !is_own || is_admin(role) || *role == CREATOR);
         was_in_group && self.is_for_member() && !is_still_covered
     }

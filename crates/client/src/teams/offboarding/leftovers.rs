@@ -8,6 +8,7 @@ use allotment_api::names::{CREATED_BY, GROUP};
 use allotment_api::requests::{AccessPolicy, AccessRequest, AccessSubject, SubjectKind};
 use allotment_api::tenancy::names::{MEMBER_RBAC, team_of_invited};
 use allotment_api::tenancy::{InvitationState, Project};
+use allotment_framework::ObjectKey;
 use allotment_machinery::printable::sanitize;
 use allotment_system::shell::quote;
 use jiff::Timestamp;
@@ -17,8 +18,9 @@ use kube::ResourceExt as _;
 use kube::api::{ListParams, ObjectMeta};
 
 use super::holdings::{Access, Holdings};
-use super::{REVOCATION_TIMEOUT, is_granted};
-use crate::access::{person, sharing};
+use super::is_granted;
+use super::replacement::{REPLACED_FOR, replace_for};
+use crate::access::{person, revocation, sharing};
 use crate::calls::scope::{Object, Scope};
 use crate::connection::PlatformClient;
 use crate::teams::members::{Team, is_admin, roles_of};
@@ -26,13 +28,32 @@ use crate::teams::members::{Team, is_admin, roles_of};
 /// The annotation of a Secret that has a ServiceAccount's token.
 const ACCOUNT_OF_TOKEN: &str = "kubernetes.io/service-account.name";
 
-/// Something that keeps working after a removal.
+/// The time in which an AccessRequest is deleted. The platform waits a minute for an external provider.
+const DELETION_TIMEOUT: Duration = Duration::from_secs(90);
+
+/// Something that the end of a membership does not end.
 pub struct Leftover {
     /// The shell command that replaces it.
     pub command: String,
     pub reason: String,
+    pub(super) fate: Fate,
     /// The object that a cascade deletes. It leaves what other people have set up.
     target: Option<Target>,
+}
+
+/// The effect of a removal on a leftover.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fate {
+    /// The removal replaces the AccessRequest, which ends its tokens.
+    Replaced,
+    /// An earlier removal has replaced the AccessRequest.
+    ReplacedEarlier,
+    /// A cascade deletes it.
+    Deleted,
+    /// The subject may be able to use it, until someone runs its command.
+    Remains,
+    /// Nothing shows that the subject can use it.
+    ForReview,
 }
 
 enum Target {
@@ -54,7 +75,16 @@ struct Search<'a> {
 
 impl Leftover {
     fn new(command: String, reason: impl Into<String>, target: Option<Target>) -> Self {
-        Leftover { command, reason: reason.into(), target }
+        Leftover { command, reason: reason.into(), fate: Fate::Remains, target }
+    }
+
+    fn with_fate(self, fate: Fate) -> Self {
+        Leftover { fate, ..self }
+    }
+
+    /// Returns whether nothing shows that the subject can use it.
+    pub fn is_for_review(&self) -> bool {
+        self.fate == Fate::ForReview
     }
 
     /// Returns whether a cascade ends it.
@@ -67,30 +97,47 @@ impl Leftover {
         matches!(self.target, Some(Target::Access(_) | Target::Policy(_)))
     }
 
-    /// Ends it if it cascades, and then returns what has ended.
-    pub(super) async fn end(&self, platform: &PlatformClient) -> anyhow::Result<Option<String>> {
-        let scope_of =
-            |object: &ObjectMeta| Scope::new(platform.clone(), object.namespace.as_deref(), REVOCATION_TIMEOUT);
-        let ended = match &self.target {
-            None => return Ok(None),
-            Some(Target::Access(access)) => {
-                let scope = scope_of(&access.metadata);
-                sharing::revoke(&scope, access).await?;
-                format!("AccessRequest {}/{}", scope.namespace, access.name_any())
-            }
-            Some(Target::Policy(policy)) => {
-                let scope = scope_of(&policy.metadata);
-                scope.delete(&**policy).await?;
-                format!("AccessPolicy {}/{}", scope.namespace, policy.name_any())
-            }
-            Some(Target::Member { team, user }) => {
-                let member = AccessSubject::new(SubjectKind::User, user);
-                Team { platform, name: team }.remove(&member).await?;
-                format!("the membership of {member} in team {team}")
-            }
-        };
-        Ok(Some(ended))
+    /// Returns the AccessRequest that a cascade deletes.
+    pub(super) fn access(&self) -> Option<&AccessRequest> {
+        match &self.target {
+            Some(Target::Access(access)) => Some(access),
+            _ => None,
+        }
     }
+
+    /// Names the object that a removal replaces, or that a cascade deletes.
+    pub(super) fn describe(&self) -> String {
+        match &self.target {
+            Some(Target::Access(access)) => {
+                format!("AccessRequest {}: {}", ObjectKey::of(&access.metadata), self.reason)
+            }
+            Some(Target::Policy(policy)) => format!("AccessPolicy {}", ObjectKey::of(&policy.metadata)),
+            Some(Target::Member { team, user }) => format!("the membership of user {user} in team {team}"),
+            None => self.reason.clone(),
+        }
+    }
+
+    /// Replaces its AccessRequest with one of the caller.
+    pub(super) async fn replace(&self, platform: &PlatformClient, subject: &AccessSubject) -> anyhow::Result<()> {
+        let Some(access) = self.access() else { return Ok(()) };
+        replace_for(&deletion_scope(platform, &access.metadata), access, subject).await
+    }
+
+    /// Deletes the object of a cascade.
+    pub(super) async fn delete(&self, platform: &PlatformClient) -> anyhow::Result<()> {
+        match &self.target {
+            None => Ok(()),
+            Some(Target::Access(access)) => sharing::delete(&deletion_scope(platform, &access.metadata), access).await,
+            Some(Target::Policy(policy)) => deletion_scope(platform, &policy.metadata).delete(&**policy).await,
+            Some(Target::Member { team, user }) => {
+                Team { platform, name: team }.remove(&AccessSubject::new(SubjectKind::User, user)).await
+            }
+        }
+    }
+}
+
+fn deletion_scope(platform: &PlatformClient, object: &ObjectMeta) -> Scope {
+    Scope::new(platform.clone(), object.namespace.as_deref(), DELETION_TIMEOUT)
 }
 
 impl fmt::Display for Leftover {
@@ -140,39 +187,70 @@ pub(super) async fn find(
 impl Search<'_> {
     fn of_access(&self, access: &Access) -> Option<Leftover> {
         let request = &access.request;
-        let requester = request.spec.requested_by.clone().unwrap_or_default();
-        let is_requesters_own = access.holder.as_ref().is_some_and(|holder| holder.name == requester.username);
-        let is_theirs = self.subject.includes(&requester.username, &requester.groups);
-        if access.has_ended_for_good()
-            || access.holder.as_ref() == Some(self.subject)
-            || (is_theirs && is_requesters_own)
-        {
+        let is_theirs = self.holdings.is_requested_by(access, self.subject);
+        let is_held_by_them = access.holder.as_ref() == Some(self.subject) || (is_theirs && access.is_requesters_own());
+        if access.has_ended_for_good() || is_held_by_them {
             return None;
         }
+
         let cluster = access.target();
-        let target = || Some(Target::Access(Box::new(request.clone())));
-        let (reason, target) = match &request.spec.subject {
-            None if is_theirs => (format!("the token for {cluster} that they requested"), target()),
-            Some(guest) if is_theirs => (format!("the access to {cluster} that they gave to {guest}"), target()),
-            Some(guest) if self.may_be_in_group(access, guest) => {
-                let reason = format!("the access of {guest}, who has not used it and may be in the group");
-                return Some(Leftover::new(self.deletion_of(access), reason, target()));
-            }
-            _ if !is_granted(request) || !self.could_read(&request.metadata) => return None,
-            None => (format!("a token for {cluster} that they could read"), None),
-            Some(guest) if !is_requesters_own && request.metadata.generation > Some(1) => {
-                (format!("the access of {guest}, which they may have changed"), None)
-            }
-            Some(_) => return None,
-        };
-        // A replacement would be denied too.
-        if access.is_denied() {
-            let reason = format!("{reason}; it is denied now, but can be granted again");
+        let target = Some(Target::Access(Box::new(request.clone())));
+        if let Some(guest) = request.spec.subject.as_ref().filter(|guest| self.may_be_in_group(access, guest)) {
+            let reason = format!("the access of {guest}, who has not used it and may be in the group");
             return Some(Leftover::new(self.deletion_of(access), reason, target));
         }
+        let reason = match &request.spec.subject {
+            None => format!("the token for {cluster} that they requested"),
+            Some(guest) => format!("the access to {cluster} that they gave to {guest}"),
+        };
+        if self.was_replaced(request) {
+            return Some(Leftover::new(self.deletion_of(access), reason, target).with_fate(Fate::ReplacedEarlier));
+        }
+        if is_theirs {
+            return Some(self.of_their_request(access, reason, target));
+        }
+
+        if !is_granted(request) || !self.could_read(&request.metadata) {
+            return None;
+        }
         // Only its holder can request such access again, which their next command does.
-        let command = if is_requesters_own { self.deletion_of(access) } else { self.replacement_of(access) };
-        Some(Leftover::new(command, reason, target))
+        let command = if access.is_requesters_own() { self.deletion_of(access) } else { self.replacement_of(access) };
+        match &request.spec.subject {
+            None => Some(Leftover::new(command, format!("a token for {cluster} that they could read"), None)),
+            Some(guest) if !access.is_requesters_own() && request.metadata.generation > Some(1) => {
+                let reason = format!("the access of {guest}, which they may have changed");
+                Some(Leftover::new(command, reason, None).with_fate(Fate::ForReview))
+            }
+            Some(_) => None,
+        }
+    }
+
+    fn of_their_request(&self, access: &Access, reason: String, target: Option<Target>) -> Leftover {
+        let request = &access.request;
+        // The caller may have a higher ceiling, so a replacement must ask only for what is granted already.
+        let observed = request.status.as_ref().and_then(|status| status.observed_generation);
+        if is_granted(request) && observed == request.metadata.generation {
+            return Leftover::new(self.replacement_of(access), reason, target).with_fate(Fate::Replaced);
+        }
+
+        // A kubeconfig that renews its token would get one with the next grant.
+        let has_credential = revocation::is_live(request) || self.has_share_account(request);
+        let fate = if has_credential { Fate::Remains } else { Fate::ForReview };
+        let reason = format!("{reason}; it is not granted now, but can be granted again");
+        Leftover::new(self.deletion_of(access), reason, target).with_fate(fate)
+    }
+
+    /// Returns whether an earlier removal has replaced a request, and the subject could not read the new token.
+    fn was_replaced(&self, request: &AccessRequest) -> bool {
+        let created_at = request.creation_timestamp().map(|time| time.0);
+        let follows_block = self.blocked_at.is_some_and(|blocked_at| Some(blocked_at) <= created_at);
+        let is_marked = request.annotations().get(REPLACED_FOR) == Some(&self.subject.to_string());
+        is_marked && (follows_block || !self.could_read_secrets)
+    }
+
+    fn has_share_account(&self, request: &AccessRequest) -> bool {
+        let account = format!("{SHARE_ACCOUNT_PREFIX}{}", request.uid().unwrap_or_default());
+        self.accounts.iter().any(|it| it.name.as_ref() == Some(&account))
     }
 
     /// Returns whether the subject could read an object. One that is newer than their block is safe.
@@ -199,10 +277,8 @@ impl Search<'_> {
         let namespace = &self.holdings.namespace;
         let replace = format!("allot access {name} -n {namespace} --replace");
         // A kubeconfig that renews its token ends with the request, so its recipient needs a new one.
-        let account = format!("{SHARE_ACCOUNT_PREFIX}{}", access.request.uid().unwrap_or_default());
-        let has_account = self.accounts.iter().any(|it| it.name.as_ref() == Some(&account));
         match name.strip_prefix(&format!("{}.", access.cluster())) {
-            Some(encoded) if has_account => {
+            Some(encoded) if self.has_share_account(&access.request) => {
                 let cluster = quote(access.cluster());
                 let person = quote(&person::decode(encoded));
                 format!("{replace} && allot share cluster {cluster} -n {namespace} --with {person}")
@@ -226,7 +302,8 @@ impl Search<'_> {
         let reason =
             format!("they {verb} this policy, which admits the namespaces {}", Vec::from_iter(peers).join(", "));
         let command = format!("kubectl edit accesspolicy {} -n {}", policy.name_any(), self.holdings.namespace);
-        Some(Leftover::new(command, reason, is_theirs.then(|| Target::Policy(Box::new(policy)))))
+        let fate = if is_theirs { Fate::Remains } else { Fate::ForReview };
+        Some(Leftover::new(command, reason, is_theirs.then(|| Target::Policy(Box::new(policy)))).with_fate(fate))
     }
 
     fn of_invitations(&self, project: &Project) -> Vec<Leftover> {
@@ -239,7 +316,8 @@ impl Search<'_> {
             let member = Target::Member { team: team.clone(), user: invitation.user.clone() };
             match invitation.state {
                 InvitationState::Accepted => {
-                    found.push(Leftover::new(command, "if they used this invitation themselves", None));
+                    let leftover = Leftover::new(command, "if they used this invitation themselves", None);
+                    found.push(leftover.with_fate(Fate::ForReview));
                 }
                 InvitationState::Pending if !is_named => {
                     found.push(Leftover::new(command, "they know the code of this invitation", Some(member)));

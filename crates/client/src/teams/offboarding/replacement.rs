@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use allotment_api::names::{GRANTED_AT, OWN_CLUSTERS_ONLY, PLATFORM_PREFIX};
-use allotment_api::requests::AccessRequest;
+use allotment_api::requests::{AccessRequest, AccessSubject};
 use allotment_core::lifetimes;
 use allotment_framework::is_conflict;
 use anyhow::{Context as _, ensure};
@@ -12,21 +12,36 @@ use jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::api::PostParams;
 
-use crate::access::sharing;
+use crate::access::{revocation, sharing};
 use crate::calls::scope::{Scope, post_params};
+
+/// AccessRequest annotation: the removed user or group whose request this one has replaced.
+pub(super) const REPLACED_FOR: &str = "allotment.dev/replaced-for";
 
 /// Ends the tokens of an AccessRequest, and requests the same access again until the same time.
 pub async fn replace_access(scope: &Scope, name: &str) -> anyhow::Result<()> {
     let stored = scope.get::<AccessRequest>(name).await?;
     let stored = stored.with_context(|| format!("AccessRequest {}/{name} does not exist", scope.namespace))?;
-    let desired = render_successor(&stored, Timestamp::now())?;
+    recreate(scope, &stored, render_successor(&stored, Timestamp::now())?).await?;
+    revocation::confirm(scope, &stored).await
+}
+
+/// Replaces a request of a removed subject. The caller must confirm the revocation.
+pub(super) async fn replace_for(scope: &Scope, stored: &AccessRequest, subject: &AccessSubject) -> anyhow::Result<()> {
+    let mut successor = render_successor(stored, Timestamp::now())?;
+    successor.annotations_mut().insert(REPLACED_FOR.to_owned(), subject.to_string());
+    recreate(scope, stored, successor).await
+}
+
+async fn recreate(scope: &Scope, stored: &AccessRequest, desired: AccessRequest) -> anyhow::Result<()> {
+    let name = &stored.name_any();
     let api = scope.api::<AccessRequest>();
     // The access must not be lost if the caller cannot request it. Admission comes before the conflict.
     match api.create(&PostParams { dry_run: true, ..post_params() }, &desired).await {
         Err(error) if !is_conflict(&error) => return Err(scope.error::<AccessRequest>(name, &error)),
         _ => {}
     }
-    sharing::revoke(scope, &stored).await?;
+    sharing::delete(scope, stored).await?;
     scope.ensure(&desired).await.map(drop)
 }
 
