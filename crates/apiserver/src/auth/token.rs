@@ -148,7 +148,10 @@ pub async fn mint_personal_token(
     spec: &TokenSpec<'_>,
     super::Person { name, groups, shares_account }: super::Person,
 ) -> Result<MintedToken, ApiError> {
-    server.catch_up(tenant).await?;
+    // Only a shared store has other writers, and only there do the caches pass a revision that has no event.
+    if server.store().is_shared() {
+        server.catch_up(tenant).await?;
+    }
     let tenant = server.tenant(tenant).ok_or_else(|| ApiError::unavailable("the cluster is not served yet; retry"))?;
     let claim =
         serde_json::json!({super::personal::PERSON: {"name": name, "groups": groups, "shared": shares_account}});

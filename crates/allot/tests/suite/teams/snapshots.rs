@@ -61,7 +61,7 @@ async fn creator_copies_only_the_snapshots_for_creators() {
 
     // The copy that exists stays the job's.
     job.can("create cluster preview --from golden", "already exists");
-    job.can("delete cluster preview --now", "Deleted");
+    job.can("delete cluster preview --now", "Released cluster preview");
 }
 
 #[tokio::test(flavor = "multi_thread")]
