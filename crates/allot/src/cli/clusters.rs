@@ -291,7 +291,7 @@ pub(crate) struct ShareCluster {
     #[arg(long, requires = "revoke", conflicts_with_all = ["role", "ttl", "write_kubeconfig", "static_token", "keep"])]
     pub(crate) dry_run: bool,
     #[command(flatten)]
-    pub(crate) keep: super::freedoms::KeepFlag,
+    pub(crate) opening: super::freedoms::OpeningFlags,
     /// Maximum time to wait
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) timeout: Duration,

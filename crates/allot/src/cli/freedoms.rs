@@ -1,6 +1,8 @@
-//! The flag `--keep`, of the commands that open an owner's host to tenants.
+//! The flags of the commands that open an owner's host to tenants.
 
 use allotment_api::hosts::Freedom;
+use allotment_client::connection::PlatformClient;
+use allotment_client::hosts::opening::Opening;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 
@@ -12,6 +14,22 @@ pub(crate) struct KeepFlag {
     /// Freedoms that the owner's host keeps for all people once it serves tenants [default: as before, at first none]
     #[arg(long, value_name = "FREEDOM,...", value_delimiter = ',', value_parser = names())]
     keep: Vec<String>,
+}
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct OpeningFlags {
+    #[command(flatten)]
+    pub(crate) keep: KeepFlag,
+    /// Stop the Pods that use a mount or the registry of the owner's host, instead of listing them and failing
+    #[arg(long)]
+    yes: bool,
+}
+
+impl OpeningFlags {
+    /// Prepares the owner's hosts for the access of another person.
+    pub(crate) async fn announce(&self, platform: &PlatformClient) -> anyhow::Result<Opening> {
+        Opening::announce(platform, self.keep.freedoms().as_deref(), self.yes).await
+    }
 }
 
 impl KeepFlag {

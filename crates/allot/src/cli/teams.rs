@@ -81,7 +81,7 @@ pub(crate) struct CreateTeam {
     #[arg(long, value_name = "USER")]
     pub(crate) owner: Option<String>,
     #[command(flatten)]
-    pub(crate) keep: super::freedoms::KeepFlag,
+    pub(crate) opening: super::freedoms::OpeningFlags,
     /// Purpose of the team's clusters that name none
     #[arg(long, value_name = "PURPOSE", value_parser = object_name)]
     pub(crate) default_purpose: Option<String>,
@@ -112,7 +112,7 @@ pub(crate) struct Invite {
     #[arg(long, value_name = "DURATION", default_value = "3d", value_parser = duration::parse, allow_hyphen_values = true)]
     pub(crate) ttl: Duration,
     #[command(flatten)]
-    pub(crate) keep: super::freedoms::KeepFlag,
+    pub(crate) opening: super::freedoms::OpeningFlags,
 }
 
 #[derive(Clone, Debug, Subcommand)]
@@ -129,7 +129,7 @@ pub(crate) enum TeamCommand {
         #[arg(long, value_parser = ROLES)]
         role: Option<String>,
         #[command(flatten)]
-        keep: super::freedoms::KeepFlag,
+        opening: super::freedoms::OpeningFlags,
     },
     /// End all access of a user or a group to a team, and replace the tokens that they have requested
     #[command(after_help = "\

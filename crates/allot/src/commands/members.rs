@@ -11,7 +11,6 @@ use allotment_client::access::sign_in::login_info;
 use allotment_client::calls::errors;
 use allotment_client::clusters::offers;
 use allotment_client::connection::{self, PlatformClient, Target};
-use allotment_client::hosts::opening::Opening;
 use allotment_client::login::login_command;
 use allotment_client::teams::members::{Invited, Team};
 use allotment_client::teams::{blocks, team_list};
@@ -34,10 +33,10 @@ pub(super) async fn create_team(target: &Target, arguments: CreateTeam) -> Outco
     let quota: TeamQuota = serde_json::from_value(arguments.quota.patch().into()).context("the quota is invalid")?;
     let quota = Some(quota).filter(|quota| *quota != TeamQuota::default());
     let team = Team { platform, name };
-    let keep = arguments.keep.freedoms();
+    let keep = arguments.opening.keep.freedoms();
     // A team that its creator owns has no other person yet.
     let opening = match &arguments.owner {
-        Some(_) => Some(Opening::announce(platform, keep.as_deref()).await?),
+        Some(_) => Some(arguments.opening.announce(platform).await?),
         None if keep.is_some() => return Err(Failure::new(Code::Usage, "--keep needs --owner")),
         None => None,
     };
@@ -56,11 +55,11 @@ pub(super) async fn create_team(target: &Target, arguments: CreateTeam) -> Outco
 
 pub(super) async fn invite(target: &Target, arguments: Invite) -> Outcome {
     let platform = &connection::discover_strictly(target).await?.connect().await?;
-    let Invite { user, team, role, ttl, keep } = arguments;
+    let Invite { user, team, role, ttl, opening } = arguments;
     let info = login_info(platform).await?;
     let now = Timestamp::from_second(Timestamp::now().as_second() + 1).context("the clock is wrong")?;
     let expiry = now.checked_add(Duration::from_secs(ttl.as_secs())).context("--ttl is too long")?;
-    let opening = Opening::announce(platform, keep.freedoms().as_deref()).await?;
+    let opening = opening.announce(platform).await?;
     let Invited { user, roles, code } = Team { platform, name: &team }.invite(&user, role.as_deref(), expiry).await?;
     opening.finish(platform).await;
     note(&format!("Invited {user} as {roles}. Send this command privately. It works once, until {expiry}."));
@@ -71,9 +70,9 @@ pub(super) async fn invite(target: &Target, arguments: Invite) -> Outcome {
 pub(super) async fn run(target: &Target, command: TeamCommand) -> Outcome {
     let platform = &connection::discover_strictly(target).await?.connect().await?;
     match command {
-        TeamCommand::Add { member, role, keep } => {
+        TeamCommand::Add { member, role, opening } => {
             let subject = member.subject.subject().context("pass --user or --group")?;
-            let opening = Opening::announce(platform, keep.freedoms().as_deref()).await?;
+            let opening = opening.announce(platform).await?;
             add(&Team { platform, name: &member.team }, &subject, role.as_deref()).await?;
             opening.finish(platform).await;
             Ok(())

@@ -2,7 +2,7 @@
 
 mod node_ports;
 
-use allotment_api::hosts::{Freedom, GROUP, HostConfig};
+use allotment_api::hosts::{Freedom, GROUP, HostConfig, OwnerSettings};
 use allotment_api::requests::{AccessPolicy, AccessRequest, ClusterRequest};
 use allotment_core::nodes::MACHINE_ADDRESS;
 use allotment_testkit::simulated_node::SimulatedNode;
@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::{Event, Node, Pod, ResourceQuota, Service};
 use k8s_openapi::api::networking::v1::{Ingress, NetworkPolicy};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
-use kube::{Api, Client};
+use kube::{Api, Client, ResourceExt as _};
 use serde_json::{Value, json};
 
 use crate::harness::{
@@ -172,6 +172,48 @@ async fn owner_works_as_in_kind_until_a_colleague_gets_access() {
     platform.operate("share cluster dev --with bob --revoke", "Revoked");
     platform.operate_until("create host lab --owner-only --yes", 0, "with every freedom").await;
     platform.operate_until("get clusters", 0, "http://chart-example.local").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn opening_needs_yes_only_if_a_pod_would_stop_and_names_the_pod_that_delays_it() {
+    kube_apiserver_in_soak!();
+    let laptop = Laptop::new().await;
+    let platform = &laptop.platform;
+    let pods = Api::<Pod>::default_namespaced(laptop.create_cluster("dev").await);
+    for (name, image) in [("plain", "app"), ("pushed", "localhost:5001/app")] {
+        let spec = json!({"containers": [{"name": "main", "image": image}]});
+        create(&pods, json!({"metadata": {"name": name}, "spec": spec})).await;
+    }
+    let copy = eventually(async || {
+        let copies = Api::<Pod>::all(laptop.host.clone()).list(&ListParams::default()).await?;
+        let copy = copies.into_iter().find(|copy| copy.name_any().starts_with("pushed"));
+        copy.ok_or_else(|| anyhow::anyhow!("the host has no copy"))
+    })
+    .await;
+
+    let listed = "withdraws:\n  default/pushed in cluster dev (registry)\nNothing was changed";
+    for line in [
+        "share cluster dev --with bob",
+        "share cluster dev --user bob --keep mounts",
+        "invite bob --team shop",
+        "team add shop --user bob",
+        "create team blog --owner bob",
+        "create host lab --owner-only=false",
+    ] {
+        platform.operate_until(line, 1, listed).await;
+    }
+    let owner = laptop.hosts.get("lab").await.expect("the host").spec.owner;
+    assert_eq!(owner, Some(OwnerSettings::default()));
+    platform.operate("share cluster dev --with bob --keep registry", "Shared");
+
+    // The finalizer stands for a container that outlasts the shortened grace period.
+    let on_host = Api::<Pod>::namespaced(laptop.host.clone(), &copy.namespace().expect("a namespace"));
+    let hold = Patch::Merge(json!({"metadata": {"finalizers": ["example.com/slow"]}}));
+    on_host.patch(&copy.name_any(), &PatchParams::default(), &hold).await.expect("the copy exists");
+    platform.operate_until("share cluster dev --with eve --keep none", 1, listed).await;
+    platform.operate("share cluster dev --with bob --keep none --yes", "Shared");
+    laptop.wait_for_freedoms("Withdrawing").await;
+    platform.operate_until("share cluster dev --with eve --timeout 2s", 1, "Pod default/pushed of Cluster").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -19,6 +19,7 @@ use serde_json::json;
 
 use super::add::new_spec;
 use super::failed;
+use super::stopping::ensure_stops_nothing;
 use super::traffic::ensure_publishes_nothing;
 use crate::calls::errors;
 use crate::calls::listing::PAGE_SIZE;
@@ -40,7 +41,13 @@ pub struct Opening {
 
 impl Opening {
     /// Prints what the hosts would expose, and stores the freedoms to keep. Call it before another person gets access.
-    pub async fn announce(platform: &PlatformClient, keep: Option<&[Freedom]>) -> anyhow::Result<Self> {
+    ///
+    /// Unless `stops_pods` is set, it fails without a change if the withdrawal would stop a Pod.
+    pub async fn announce(
+        platform: &PlatformClient,
+        keep: Option<&[Freedom]>,
+        stops_pods: bool,
+    ) -> anyhow::Result<Self> {
         let mut hosts = owners_hosts(platform).await;
         ensure!(
             keep.is_none() || !hosts.is_empty(),
@@ -51,6 +58,12 @@ impl Opening {
                 check_kept(platform, host, keep).await?;
             }
         }
+        if !stops_pods {
+            for host in &hosts {
+                ensure_stops_nothing(platform, host, &opened(host, keep)).await?;
+            }
+        }
+
         let api = Api::<HostConfig>::all(platform.client.clone());
         let params = PatchParams { field_manager: post_params().field_manager, ..PatchParams::default() };
         let mut announced = Vec::new();
@@ -93,6 +106,16 @@ impl Opening {
             }
         }
     }
+}
+
+/// Returns the settings that a host has once it serves tenants.
+fn opened(host: &HostConfig, keep: Option<&[Freedom]>) -> OwnerSettings {
+    let mut owner = host.spec.owner.clone().unwrap_or_default();
+    owner.serves_tenants = true;
+    if let Some(keep) = keep {
+        owner.keep = keep.to_vec();
+    }
+    owner
 }
 
 /// Fails if `keep` gives a freedom back to a host that serves tenants, and so publishes inactive objects.

@@ -17,7 +17,6 @@ use allotment_client::access::{credentials, person, revocation};
 use allotment_client::calls::scope::Scope;
 use allotment_client::clusters::request_status;
 use allotment_client::connection::{self, Target};
-use allotment_client::hosts::opening::Opening;
 use allotment_core::requests::has_local_nodes;
 use allotment_machinery::printable::sanitize;
 use allotment_pki::KubeconfigUser;
@@ -91,7 +90,7 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
         is_shared_file: true,
     };
     // The platform grants access to a cluster on an owner's host only after the withdrawal, so nothing else waits.
-    Opening::announce(&scope.platform, arguments.keep.freedoms().as_deref()).await?;
+    arguments.opening.announce(&scope.platform).await?;
     let granted = desired.ensure(&scope).await?;
     let (text, validity) = if arguments.static_token {
         let user = KubeconfigUser::Token(credentials::text(granted.secret()?, access_secret::TOKEN)?.into());

@@ -8,7 +8,6 @@ use allotment_client::access::roles::Role;
 use allotment_client::access::sharing::{self, remaining_access};
 use allotment_client::access::{person, revocation};
 use allotment_client::calls::scope::Scope;
-use allotment_client::hosts::opening::Opening;
 use allotment_client::login::Login;
 use allotment_client::teams::members::{find_grantee, is_admin, resolve, resolve_for_grant, roles_of};
 use allotment_client::teams::team_list;
@@ -89,7 +88,7 @@ pub(super) async fn run(
         subject: Some(subject),
         is_shared_file: false,
     };
-    Opening::announce(&scope.platform, arguments.keep.freedoms().as_deref()).await?;
+    arguments.opening.announce(&scope.platform).await?;
     let granted = desired.ensure(scope).await?;
 
     note(&format!("Shared cluster {cluster} with {subject} ({}).", granted.describe()));

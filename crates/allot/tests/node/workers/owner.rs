@@ -31,7 +31,8 @@ fn owner_works_as_in_kind_until_a_colleague_gets_access() {
     // The registry's checks have given the syncer time for a wrong stop.
     assert_eq!(disk::Pods::read(&laptop), pods_on_full_disk);
 
-    laptop.run("cd $HOME; allot share cluster dev --with colleague");
+    laptop.fails("cd $HOME; allot share cluster dev --with colleague", &["(mounts)", "default/pushed", "add --yes"]);
+    laptop.run("cd $HOME; allot share cluster dev --with colleague --yes");
     // These two come first, because they check that nothing is left at the moment when the access starts.
     machine::is_withdrawn(&laptop);
     mounts::is_withdrawn(&laptop);

@@ -142,7 +142,7 @@ fn owner_connects_pods_and_the_machine_until_a_colleague_gets_access() {
     laptop.wait_for(&fetch(ON_LOOPBACK), GREETING);
     wait_for_held(BY_ADDRESS.len());
 
-    laptop.run("cd; allot share cluster dev --with colleague");
+    laptop.run("cd; allot share cluster dev --with colleague --yes");
     is_withdrawn(&laptop);
 
     laptop.run("allot create cluster real --nodes 1");

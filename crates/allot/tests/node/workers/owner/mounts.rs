@@ -110,7 +110,7 @@ fn virtual_cluster_uses_a_directory_and_never_changes_it() {
     laptop.wait_for("kubectl exec viewer -- cat /0/file", "back");
 
     laptop.wait_for("kubectl exec mounts-reader -- cat /1", "second");
-    laptop.run("cd $HOME; allot share cluster dev --with colleague");
+    laptop.run("cd $HOME; allot share cluster dev --with colleague --yes");
     is_withdrawn(&laptop);
     laptop.run("unset KUBECONFIG; allot delete cluster dev --now; allot delete host local; allot uninstall --yes");
     assert_eq!(laptop.run(FINGERPRINT), before);

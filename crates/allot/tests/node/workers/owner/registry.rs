@@ -103,7 +103,7 @@ fn tilt_deploys_through_the_registry() {
     assert!(laptop.run(ANNOUNCEMENT).contains("localhost:5001"));
     start_pod(&laptop, "restarted", 5001);
 
-    laptop.run("cd $HOME; allot share cluster dev --with colleague");
+    laptop.run("cd $HOME; allot share cluster dev --with colleague --yes");
     is_withdrawn(&laptop);
     laptop.fails(create, &["lacks the freedom `registry`"]);
 
