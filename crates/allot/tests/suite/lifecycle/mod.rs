@@ -23,7 +23,7 @@ mod volume_moves;
 use std::fmt::Debug;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{Event, Pod};
+use k8s_openapi::api::core::v1::{Event, PersistentVolumeClaim, Pod};
 use kube::api::ListParams;
 use kube::{Api, Client};
 use serde::Serialize;
@@ -31,7 +31,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::garden::{User, Verb};
-use crate::harness::{client, create, eventually, until};
+use crate::harness::{client, create, eventually, until, wait_for};
 use crate::teams::Fixture;
 
 /// Returns a manifest that identifies a request of the team.
@@ -73,6 +73,10 @@ async fn run_database(cluster: &Client) -> Pod {
         "template": {"metadata": {"labels": labels}, "spec": pod_spec("db", "Always")}});
     let sets = Api::<StatefulSet>::default_namespaced(cluster.clone());
     create(&sets, json!({"metadata": {"name": "db"}, "spec": spec})).await;
+
+    // The syncer reports the claim's volume and the Pod's phase in separate writes.
+    let claims = Api::<PersistentVolumeClaim>::default_namespaced(cluster.clone());
+    wait_for(&claims, "data-db-0", |claim| json!(claim.status)["phase"] == "Bound").await;
     wait_for_phase(cluster, "db-0", "Running").await
 }
 
