@@ -359,6 +359,17 @@ async fn startup_lists_all_missing_permissions() {
         }
     }
     roles.replace("allot-controllers", &PostParams::default(), &role).await.expect("replaced");
+
+    // With the earlier role, the replica would start and never exit.
+    let controllers = client(&env.controller_kubeconfig()).await;
+    let leases = Api::<Lease>::namespaced(controllers.clone(), "allot-system");
+    let crds = Api::<CustomResourceDefinition>::all(controllers);
+    until("the changed role applies", async || {
+        let all = ListParams::default();
+        [code(leases.list(&all).await), code(crds.list(&all).await)] == [200, 403]
+    })
+    .await;
+
     let output = allot(&env)
         .args(["controllers", "--listen", "127.0.0.1:0", "--kubeconfig"])
         .arg(env.controller_kubeconfig())

@@ -15,7 +15,7 @@ use crate::access::is_granted;
 use crate::existing::{apply_example, count_access_objects, kubernetes_with};
 use crate::harness::{
     Server, TIMEOUT, TestEnv, client, client_from, client_with_token, code, create, create_namespace,
-    kube_apiserver_in_soak, run, wait_for, wait_for_deletion,
+    kube_apiserver_in_soak, run, until, wait_for, wait_for_deletion,
 };
 use crate::requests::is_ready;
 
@@ -132,8 +132,10 @@ async fn oidc_user_has_requested_permissions_until_revoked() {
     // The user has exactly the requested permissions.
     let alice = client_with_token(&kubeconfig, &issuer.token("alice").expect("a token")).await;
     let maps = Api::<ConfigMap>::namespaced(alice.clone(), "default");
-    assert_eq!(code(maps.list(&ListParams::default()).await), 200);
-    assert_eq!(code(Api::<Namespace>::all(alice.clone()).get("kube-system").await), 200);
+    let namespaces = Api::<Namespace>::all(alice.clone());
+    // kube-apiserver applies each binding a moment after it was written.
+    wait_for_code(&maps, 200).await;
+    until("the ClusterRoleBinding applies", async || code(namespaces.get("kube-system").await) == 200).await;
     let rejected = [
         code(maps.delete("kube-root-ca.crt", &DeleteParams::default()).await),
         code(Api::<ConfigMap>::namespaced(alice.clone(), "kube-system").list(&ListParams::default()).await),
@@ -166,7 +168,7 @@ async fn oidc_user_has_requested_permissions_until_revoked() {
     access.delete("a", &DeleteParams::default()).await.expect("delete succeeds");
     wait_for_deletion(&access, "a").await;
     wait_for_code(&maps, 403).await;
-    assert_eq!(code(Api::<Namespace>::all(alice).get("kube-system").await), 403);
+    until("the ClusterRoleBinding has ended", async || code(namespaces.get("kube-system").await) == 403).await;
     assert_eq!(count_access_objects(&client_from(&admin_kubeconfig).await).await, 0, "RBAC objects were left behind");
     let secrets = Api::<Secret>::namespaced(admin.clone(), "team");
     assert!(
