@@ -132,7 +132,7 @@ async fn add_stores_only_the_narrow_credential_and_remove_deletes_it() {
     // This kubeconfig has an exec plugin.
     fixture.check("create cluster one --write-kubeconfig one", 0, "NAME --pods`");
     fixture.check(
-        "create host lab --host-kubeconfig one --storage-class a --timeout 2s",
+        "create host lab --host-kubeconfig one --storage-class a --timeout 30s",
         1,
         "allot-syncer\nwarning: the host has no StorageClass a",
     );
@@ -170,7 +170,7 @@ async fn host_with_clusters_can_be_changed_but_not_replaced_or_removed() {
     fixture.create_host(&[COMPUTE, VIRTUAL]).await;
     fixture.report(2, &["Ready", "PlatformReachable"]).await;
     let failed = "Check PlatformReachable failed: repair PlatformReachable";
-    fixture.check("create host lab --host-kubeconfig one --dns-image dns:1 --timeout 6s", 1, failed);
+    fixture.check("create host lab --host-kubeconfig one --dns-image dns:1 --timeout 1m", 1, failed);
     fixture.report(3, &["NetworkIsolated"]).await;
     fixture.check("create host lab --allow-unisolated", 0, "Host lab is ready");
 

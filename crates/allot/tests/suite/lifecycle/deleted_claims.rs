@@ -180,6 +180,8 @@ async fn no_stop_fails_a_job_that_holds_a_deleted_claim() {
 
     let loss = "claim default/rows is deleted, and loses its data if the Job of Pod default/import-";
     jane.is_denied("create snapshot rescue --cluster dev --with-volumes --interrupt-jobs", loss);
+    jane.can("sleep cluster dev --interrupt-jobs --no-wait", "Submitted");
+    admin(&fixture).await.wait_for(&request("dev"), |it| it["status"]["conditions"].to_string().contains(loss)).await;
     jane.cannot("sleep cluster dev --interrupt-jobs --timeout 5s", loss);
     assert_eq!(host.volumes().await, volumes);
 
