@@ -15,7 +15,7 @@ use k8s_openapi::api::core::v1::{Namespace, Pod, Secret};
 use kube::{Api, Client};
 use serde_json::{Value, json};
 
-use super::host::Host;
+use super::host::{Host, cordon};
 use super::{admin, pod_spec, run_database, values, wait_for_phase};
 use crate::create_cluster::check_command;
 use crate::garden::Verb;
@@ -164,7 +164,7 @@ async fn nightly_backup_restores_a_database_on_another_host() {
     let file = run_backup_script(&fixture, &jane.kubeconfig());
 
     let new = Host::with_volumes(&fixture, "new").await;
-    fixture.operate("host cordon old", "");
+    cordon(&fixture, "old").await;
     let import = format!("create snapshot restored -n garden-shop --from-file {}", file.display());
     check_command(&mut command(&fixture), &import, 2, "does not offer the StorageClass \"old\"");
     let import = format!("{import} --storage-class new");

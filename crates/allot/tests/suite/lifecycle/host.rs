@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use allotment_api::requests::ClusterProvider;
+use allotment_fields::Fields as _;
 use allotment_testkit::simulated_node::{Changes, SimulatedNode, Storage, Volume};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::api::storage::v1::StorageClass;
@@ -11,8 +13,8 @@ use serde_json::{Value, json};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::task::JoinHandle;
 
-use super::values;
-use crate::harness::{client, create, eventually};
+use super::{admin, values};
+use crate::harness::{client, create, eventually, until};
 use crate::teams::Fixture;
 
 const TENANT_OBJECTS: &str = "virtual.allotment.dev/namespace";
@@ -103,6 +105,19 @@ impl Drop for Host {
 pub(crate) fn config(name: &str) -> Value {
     let version = format!("{}/v1alpha1", allotment_api::hosts::GROUP);
     json!({"apiVersion": version, "kind": "ProviderConfig", "metadata": {"name": name}})
+}
+
+/// Cordons a host, and waits until its provider has published that.
+pub(super) async fn cordon(fixture: &Fixture, name: &str) {
+    fixture.operate(&format!("host cordon {name}"), "");
+
+    let admin = admin(fixture).await;
+    until("the scheduler knows the cordon", async || {
+        let statuses = values::<ClusterProvider>(&admin.0, "/status").await;
+        let mut profiles = statuses.iter().flat_map(|status| status.list("profiles"));
+        profiles.any(|profile| profile["name"] == name && profile["maxClusters"] == 0)
+    })
+    .await;
 }
 
 /// Returns whether an image is that of a probe or a transfer.

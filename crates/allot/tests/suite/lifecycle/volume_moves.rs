@@ -8,7 +8,7 @@ use kube::api::DeleteParams;
 use kube::{Api, Client, ResourceExt as _};
 use serde_json::{Value, json};
 
-use super::host::{Host, config};
+use super::host::{Host, config, cordon};
 use super::{admin, cluster_of, pod_spec, request, run_database, run_pod, until, values, wait_for_phase};
 use crate::garden::{User, Verb};
 use crate::harness::{allot, client_from, create, kube_apiserver_in_soak, signal};
@@ -113,7 +113,7 @@ async fn tenant_moves_a_cluster_with_its_data_and_back() {
 
     // A copy on another host gets the data too, and that host's default class.
     jane.can("create snapshot golden --cluster dev --with-volumes", "");
-    fixture.operate("host cordon old", "");
+    cordon(&fixture, "old").await;
     let copy = jane.cluster("copy --from golden").await;
     assert_eq!(new.volume(&copy, CLAIM).await.read("rows").as_deref(), Some("second"));
 }
