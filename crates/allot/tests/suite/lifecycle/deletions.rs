@@ -8,7 +8,9 @@ use kube::{Api, Client, ResourceExt as _};
 use serde_json::{Value, json};
 
 use super::host::Host;
-use super::{add_purpose, admin, cluster_of, pod_spec, request, run_database, run_pod, until, wait_for_phase};
+use super::{
+    add_purpose, admin, cluster_of, forbid_clusters, pod_spec, request, run_database, run_pod, until, wait_for_phase,
+};
 use crate::garden::{User, Verb, builtin, manifest};
 use crate::harness::{code, create, kube_apiserver_in_soak};
 use crate::teams::Fixture;
@@ -212,7 +214,7 @@ async fn undelete_obeys_the_quota_and_the_lifetime_and_serves_no_later_team() {
     // Lifetimes count in whole seconds.
     tokio::time::sleep(std::time::Duration::from_secs(1)).await;
 
-    fixture.operate("quota team shop --clusters 0", "clusters=0");
+    forbid_clusters(&fixture).await;
     jane.sees("top teams", "0/0").await;
     jane.cannot("undelete cluster dev", "team shop can have clusters=0");
     fixture.operate("quota team shop --clusters 1", "clusters=1");

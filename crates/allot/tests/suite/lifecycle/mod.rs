@@ -22,9 +22,10 @@ mod volume_moves;
 
 use std::fmt::Debug;
 
+use allotment_api::requests::ClusterRequest;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Event, PersistentVolumeClaim, Pod};
-use kube::api::ListParams;
+use kube::api::{ListParams, PostParams};
 use kube::{Api, Client};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -50,6 +51,21 @@ pub(crate) async fn add_purpose(admin: &User, name: &str, mut spec: Value) {
     let purpose = json!({"apiVersion": allotment_api::names::API_VERSION, "kind": "Purpose",
         "metadata": {"name": name}, "spec": spec});
     admin.can(Verb::Create, &purpose).await;
+}
+
+/// Sets the team's quota of clusters to zero, and waits until admission has that in its cache.
+async fn forbid_clusters(fixture: &Fixture) {
+    fixture.operate("quota team shop --clusters 0", "clusters=0");
+
+    let requests = Api::<ClusterRequest>::namespaced(admin(fixture).await.0, "garden-shop");
+    let mut probe = request("probe");
+    probe["spec"] = json!({"purposes": ["mcp"]});
+    let probe: ClusterRequest = serde_json::from_value(probe).expect("a request");
+    let dry_run = PostParams { dry_run: true, ..PostParams::default() };
+    until("the quota applies", async || {
+        requests.create(&dry_run, &probe).await.is_err_and(|error| error.to_string().contains("clusters=0"))
+    })
+    .await;
 }
 
 /// Returns the Cluster of a request of the team.

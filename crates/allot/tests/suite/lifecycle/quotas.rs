@@ -7,7 +7,7 @@ use kube::api::PostParams;
 use serde_json::json;
 
 use super::host::{Host, config};
-use super::{admin, pod_spec, request, run_pod, values, wait_for_event, wait_for_phase};
+use super::{admin, forbid_clusters, pod_spec, request, run_pod, values, wait_for_event, wait_for_phase};
 use crate::garden::{User, Verb, builtin};
 use crate::harness::{create, kube_apiserver_in_soak};
 use crate::teams::Fixture;
@@ -79,7 +79,7 @@ async fn request_that_the_teams_quota_rejects_takes_no_room_of_its_purpose() {
     let purpose = json!({"apiVersion": request("")["apiVersion"], "kind": "Purpose", "metadata": metadata,
         "spec": {"dedicated": true}});
     admin.can(Verb::Create, &purpose).await;
-    fixture.operate("quota team shop --clusters 0", "clusters=0");
+    forbid_clusters(&fixture).await;
     let jane = fixture.member("jane", "--team shop");
     for name in ["first", "second"] {
         jane.cannot(&format!("create cluster {name} --purpose single"), "team shop can have clusters=0");
