@@ -1,7 +1,7 @@
 //! The lifetime of the tokens that the provider for OpenMCP delivers, and the warnings about them.
 
 use allotment_api::controlplanes::{NestedConfig, NestedControlPlane};
-use allotment_api::requests::{AccessRequest, Purpose};
+use allotment_api::requests::{AccessRequest, ClusterProvider, Purpose};
 use allotment_controllers::tokens::TokenFacts;
 use jiff::Timestamp;
 use k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
@@ -171,7 +171,15 @@ async fn logical_control_plane_issues_long_tokens_and_replaces_them_after_a_rota
     let runtime = Patch::Merge(json!({"spec": {"runtime": "logical"}}));
     Api::<NestedConfig>::all(admin.clone()).patch("nested", &params, &runtime).await.expect("a write");
     let traits = Patch::Merge(json!({"spec": {"traits": [{"trait": "infrastructure/vendor/nested"}]}}));
-    Api::<Purpose>::all(admin.clone()).patch("mcp", &params, &traits).await.expect("a write");
+    let purposes = Api::<Purpose>::all(admin.clone());
+    let generation = purposes.patch("mcp", &params, &traits).await.expect("a write").metadata.generation;
+
+    // With the earlier settings, the request would get another kind of cluster.
+    let providers = Api::<ClusterProvider>::all(admin.clone());
+    wait_for(&providers, "nested", |provider| json!(provider.status).to_string().contains("1.30.14")).await;
+    wait_for(&purposes, "mcp", |it| it.status.as_ref().is_some_and(|status| status.observed_generation >= generation))
+        .await;
+
     grant(&admin, "mcp", with_role("view")).await;
     assert_eq!(lifetime(&entry(&admin, "ci", "token").await), 30 * DAY);
     let superseded = copy_kubeconfig(&admin).await;
