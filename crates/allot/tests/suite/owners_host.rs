@@ -280,7 +280,7 @@ async fn tenant_is_refused_every_freedom() {
     kube_apiserver_in_soak!();
     let laptop = Laptop::new().await;
     let jane = laptop.platform.member("jane", "--team shop");
-    laptop.platform.operate("get hosts", "serves tenants, with none of the owner's freedoms");
+    laptop.platform.operate_until("get hosts", 0, "serves tenants, with none of the owner's freedoms").await;
     let dev = client_from(&jane.can("create cluster dev --pods --static --write-kubeconfig -", "Created")).await;
     let services = Api::<Service>::default_namespaced(dev.clone());
     let service = |name: &str, kind: &str, port: Value| json!({"metadata": {"name": name}, "spec": {"type": kind, "selector": {"app": "a"}, "ports": [port]}});
