@@ -160,7 +160,7 @@ async fn drill_changes_nothing_until_it_takes_over() {
     wait_for_state(&copy, RESTORED).await;
     let kubeconfig = check(&copy, "share cluster dev --with alice --static --write-kubeconfig -", 0, "");
     assert!(client_from(&kubeconfig).await.apiserver_version().await.is_ok());
-    check(&copy, "delete cluster live --now --timeout 4s", 1, "allot take-over");
+    check(&copy, "delete cluster live --now --timeout 15s", 1, "allot take-over");
     check(&copy, "get hosts", 0, "allot take-over");
     check(&copy, "doctor", 1, "the platform was restored");
     assert_eq!(target.revisions().await, before);
@@ -176,7 +176,7 @@ async fn drill_changes_nothing_until_it_takes_over() {
     })
     .await;
     wait_for_state(&original, REPLACED).await;
-    check(&original, "delete cluster newer --now --timeout 4s", 1, "allot take-over");
+    check(&original, "delete cluster newer --now --timeout 15s", 1, "allot take-over");
     check(&original, "doctor", 1, "Seed annex: another instance");
     wait_for_kept(&copy, |report| report.contains(&deleted) && report.contains(&used)).await;
 
