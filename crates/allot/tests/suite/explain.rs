@@ -115,7 +115,7 @@ async fn forbidden_lists_are_not_reported_as_empty() {
             .status
             .iter()
             .flat_map(|status| &status.conditions)
-            .any(|condition| condition.message.starts_with("1 private"))
+            .any(|condition| condition.message.starts_with("1 private profiles, 1 Shoots"))
     })
     .await;
     let (_, out, _) = run(&env, &guest, &["explain", "cloudprofile", "central"]);
