@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::access::setup_access;
 use crate::harness::{
-    Server, TestEnv, client, client_from, code, create, kube_apiserver_in_soak, wait_for, wait_for_deletion,
+    Server, TestEnv, client, client_from, code, create, kube_apiserver_in_soak, until, wait_for, wait_for_deletion,
 };
 
 /// Returns the API and name of the Cluster assigned to a request.
@@ -42,7 +42,8 @@ async fn terminating_cluster_serves_tenants_across_restart() {
     let (clusters, name) = cluster_of(&admin, "n", "r").await;
     wait_for(&clusters, &name, is_blocked).await;
     let namespaces = Api::<Namespace>::all(client_from(&kubeconfig).await);
-    assert_eq!(code(namespaces.list(&ListParams::default()).await), 200, "the users are locked out");
+    // The condition is from before the restart, and a logical cluster is served only after its first reconcile.
+    until("the users are let in again", async || code(namespaces.list(&ListParams::default()).await) == 200).await;
 
     let requests = Api::<ClusterRequest>::namespaced(admin, "n");
     requests.delete("r", &DeleteParams::default()).await.expect("delete succeeds");
