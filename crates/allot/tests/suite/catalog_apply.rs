@@ -11,7 +11,7 @@ use kube::{Api, Client};
 use serde_json::{Value, json};
 
 use crate::admission::send;
-use crate::harness::{Server, TestEnv, client, create, create_namespace, kube_apiserver_in_soak, wait_for};
+use crate::harness::{Server, TestEnv, client, create, create_namespace, eventually, kube_apiserver_in_soak, wait_for};
 
 /// Returns the date `seconds` from now.
 fn from_now(seconds: u64) -> String {
@@ -40,6 +40,20 @@ fn central(expiry: &str) -> Value {
 fn private_profile(kubernetes: &Value, images: &Value) -> Value {
     json!({"apiVersion": "core.gardener.cloud/v1beta1", "kind": "PrivateCloudProfile", "metadata": {"name": "own"},
         "spec": {"parent": "central", "kubernetes": {"versions": kubernetes}, "machineImages": images}})
+}
+
+/// Creates a private profile from the manifest that `render` returns for a date a few seconds ahead. Returns both.
+async fn apply_expiring(
+    private: &Api<PrivateCloudProfile>,
+    render: impl Fn(&str) -> Value,
+) -> (Value, PrivateCloudProfile) {
+    // Admission rejects the date if it passes before the request arrives.
+    eventually(async || -> kube::Result<(Value, PrivateCloudProfile)> {
+        let manifest = render(&from_now(5));
+        let created = private.patch("own", &PatchParams::apply("gitops"), &Patch::Apply(&manifest)).await?;
+        Ok((manifest, created))
+    })
+    .await
 }
 
 /// Starts a platform with namespace `team`.
@@ -78,7 +92,6 @@ async fn reapplies_private_profile_after_some_versions_expire() {
     kube_apiserver_in_soak!();
     let (admin, private, _server, _env) = setup().await;
     // The parent's dates pass first, so the private profile's later dates take effect.
-    let soon = from_now(5);
     create(&Api::<CloudProfile>::all(admin), central(&from_now(2))).await;
     let late = "2099-01-01T00:00:00Z";
     let dated = |version: &str, date: &str| {
@@ -86,18 +99,21 @@ async fn reapplies_private_profile_after_some_versions_expire() {
         version["expirationDate"] = json!(date);
         version
     };
-    let kubernetes =
-        json!([{"version": "1.30.1", "expirationDate": soon}, {"version": "1.30.2", "expirationDate": late}]);
-    let images = json!([
-        {"name": "linux", "versions": [{"version": "1.0.0", "expirationDate": soon}]},
-        {"name": "own", "versions": [dated("1.0.0", &soon), dated("2.0.0", late)]}]);
-    let manifest = private_profile(&kubernetes, &images);
+    let render = |soon: &str| {
+        let kubernetes =
+            json!([{"version": "1.30.1", "expirationDate": soon}, {"version": "1.30.2", "expirationDate": late}]);
+        let images = json!([
+            {"name": "linux", "versions": [{"version": "1.0.0", "expirationDate": soon}]},
+            {"name": "own", "versions": [dated("1.0.0", soon), dated("2.0.0", late)]}]);
+        private_profile(&kubernetes, &images)
+    };
+    let (manifest, created) = apply_expiring(&private, render).await;
     let apply = || async {
         let params = PatchParams::apply("gitops");
         private.patch("own", &params, &Patch::Apply(&manifest)).await.expect("apply succeeds without force")
     };
     let all = ["1.30.1", "1.30.2", "linux 1.0.0", "own 1.0.0", "own 2.0.0"];
-    assert_eq!(private_versions(&apply().await), all);
+    assert_eq!(private_versions(&created), all);
 
     let remaining = ["1.30.2", "own 2.0.0"];
     wait_for(&private, "own", |profile| removed(profile) == 3).await;
@@ -111,17 +127,19 @@ async fn reapplies_private_profile_after_some_versions_expire() {
 async fn removed_versions_have_no_field_manager() {
     kube_apiserver_in_soak!();
     let (admin, private, _server, _env) = setup().await;
-    let soon = from_now(5);
     create(&Api::<CloudProfile>::all(admin), central(&from_now(2))).await;
-    let mut expiring = image("1.0.0");
-    expiring["expirationDate"] = json!(soon);
-    let kubernetes = json!([{"version": "1.30.1", "expirationDate": soon}]);
-    let manifest = private_profile(&kubernetes, &json!([{"name": "own", "versions": [expiring, image("2.0.0")]}]));
+    let render = |soon: &str| {
+        let mut expiring = image("1.0.0");
+        expiring["expirationDate"] = json!(soon);
+        let kubernetes = json!([{"version": "1.30.1", "expirationDate": soon}]);
+        private_profile(&kubernetes, &json!([{"name": "own", "versions": [expiring, image("2.0.0")]}]))
+    };
+    let (manifest, created) = apply_expiring(&private, render).await;
     let apply = async |manager: &str| {
         let params = PatchParams::apply(manager);
         private.patch("own", &params, &Patch::Apply(&manifest)).await.expect("apply succeeds without force")
     };
-    assert_eq!(private_versions(&apply("gitops").await).len(), 3);
+    assert_eq!(private_versions(&created).len(), 3);
     wait_for(&private, "own", |profile| removed(profile) == 2).await;
     // Writing the same content as another manager, by any method, must not cause apply conflicts.
     // kube-apiserver sorts managers by time and then by name, so this one is always first.
@@ -156,17 +174,19 @@ async fn removed_versions_have_no_field_manager() {
 async fn reapplies_private_profile_after_all_versions_expire() {
     kube_apiserver_in_soak!();
     let (admin, private, _server, _env) = setup().await;
-    let soon = from_now(5);
     create(&Api::<CloudProfile>::all(admin), central(&from_now(2))).await;
-    let mut expiring = image("1.0.0");
-    expiring["expirationDate"] = json!(soon);
-    let kubernetes = json!([{"version": "1.30.1", "expirationDate": soon}]);
-    let manifest = private_profile(&kubernetes, &json!([{"name": "own", "versions": [expiring]}]));
+    let render = |soon: &str| {
+        let mut expiring = image("1.0.0");
+        expiring["expirationDate"] = json!(soon);
+        let kubernetes = json!([{"version": "1.30.1", "expirationDate": soon}]);
+        private_profile(&kubernetes, &json!([{"name": "own", "versions": [expiring]}]))
+    };
+    let (manifest, created) = apply_expiring(&private, render).await;
     let apply = || async {
         let params = PatchParams::apply("gitops");
         private.patch("own", &params, &Patch::Apply(&manifest)).await.expect("apply succeeds without force")
     };
-    assert_eq!(private_versions(&apply().await), ["1.30.1", "own 1.0.0"]);
+    assert_eq!(private_versions(&created), ["1.30.1", "own 1.0.0"]);
     wait_for(&private, "own", |profile| removed(profile) == 2).await;
     for _ in 0..3 {
         assert_eq!(private_versions(&apply().await), [""; 0], "an entry came back");
