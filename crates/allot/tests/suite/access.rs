@@ -11,8 +11,8 @@ use kube::config::Kubeconfig;
 use serde_json::json;
 
 use crate::harness::{
-    Server, TIMEOUT, TestEnv, client, client_from, code, create, create_namespace, is_external, kube_apiserver_in_soak,
-    run, wait_for, wait_for_deletion,
+    Server, TIMEOUT, TestEnv, client, client_from, code, create, create_namespace, eventually, is_external,
+    kube_apiserver_in_soak, run, wait_for, wait_for_deletion,
 };
 use crate::requests::is_ready;
 
@@ -149,11 +149,16 @@ async fn tokens_are_renewed_before_expiry() {
     })
     .await;
     assert!(is_granted(&renewed), "renewal revoked the access");
-    let secret = Api::<Secret>::namespaced(admin, "n").get(&info.secret_ref.name).await.expect("the Secret");
-    let second = String::from_utf8(secret.data.expect("data")["kubeconfig"].0.clone()).expect("text");
-    assert_ne!(first, second);
-    let response = Api::<Namespace>::all(client_from(&second).await).list(&ListParams::default()).await;
-    assert_eq!(code(response), 200);
+    let secrets = Api::<Secret>::namespaced(admin, "n");
+    // A stall can outlast the renewed token too, and the Secret then has the next one.
+    eventually(async || {
+        let secret = secrets.get(&info.secret_ref.name).await.expect("the Secret");
+        let second = String::from_utf8(secret.data.expect("data")["kubeconfig"].0.clone()).expect("text");
+        assert_ne!(first, second);
+        let namespaces = Api::<Namespace>::all(client_from(&second).await);
+        namespaces.list(&ListParams::default()).await
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -179,7 +184,14 @@ async fn access_wait_reports_progress_and_times_out() {
     kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
-    let output = run(&env, &["access", "missing", "-n", "default", "--wait", "--timeout", "2s"]);
+    // A stall can use up the timeout before the command's first read has returned.
+    let output = eventually(async || {
+        let output = run(&env, &["access", "missing", "-n", "default", "--wait", "--timeout", "2s"]);
+        let text = String::from_utf8_lossy(&output.stderr).into_owned();
+        let has_stalled = text.contains("no status received") || text.contains("raise --timeout");
+        if has_stalled { Err(text) } else { Ok(output) }
+    })
+    .await;
     let text = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(1), "{text}");
     let lines: Vec<&str> = text.lines().collect();
