@@ -91,6 +91,7 @@ async fn dry_run_predicts_the_actual_decision() {
         let purpose = json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "Purpose",
             "metadata": {"name": name}, "spec": spec});
         create(&purposes, purpose).await;
+        wait_for(&purposes, name, |purpose| purpose.status.is_some()).await;
     }
     let requests = Api::<ClusterRequest>::namespaced(admin.clone(), "team");
     let grants = Api::<ClusterRequestGrant>::namespaced(admin.clone(), "team");
@@ -185,6 +186,7 @@ async fn simulate_predicts_the_outcome_and_writes_nothing() {
             "spec": {"maxTenants": 3, "maxClusters": max}})
     };
     create(&purposes, trio(3)).await;
+    wait_for(&purposes, "trio", |purpose| purpose.status.is_some()).await;
     check(&run(&env, &["request", "first", "-n", "team", "-p", "trio", "--wait"]), 0, &["Granted"]);
     let arguments = ["simulate", "-n", "team", "-p", "trio", "--count", "10", "-o", "json"];
     let report = run_json(&env, &arguments);

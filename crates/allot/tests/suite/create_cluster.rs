@@ -141,6 +141,7 @@ async fn requester_shares_a_renewing_kubeconfig() {
     let spec = json!({"dedicated": false, "permissionCeiling": example["spec"]["permissionCeiling"]});
     let purposes = Api::<Purpose>::all(admin.clone());
     create(&purposes, json!({"metadata": {"name": "example"}, "spec": spec})).await;
+    wait_for(&purposes, "example", |purpose| purpose.status.is_some()).await;
     for (role, code, expect) in [("view", 0, "role view"), ("edit", 0, "role edit"), ("admin", 2, "ExceedsCeiling")] {
         check("edit", &format!("create cluster app -p example --role {role}"), code, expect);
     }
@@ -224,7 +225,9 @@ async fn changing_the_ttl_keeps_issued_tokens() {
     let check = |line: &str, code, expect: &str| check_as(&env, &env.kubeconfig(), line, code, expect);
     let rule = json!({"apiGroups": ["*"], "resources": ["*"], "verbs": ["get", "list", "watch"]});
     let spec = json!({"dedicated": true, "permissionCeiling": [rule]});
-    create(&Api::<Purpose>::all(admin.clone()), json!({"metadata": {"name": "read"}, "spec": spec})).await;
+    let purposes = Api::<Purpose>::all(admin.clone());
+    create(&purposes, json!({"metadata": {"name": "read"}, "spec": spec})).await;
+    wait_for(&purposes, "read", |purpose| purpose.status.is_some()).await;
     let dev = client_from(&check("create cluster dev -p read --role view --static --write-kubeconfig -", 0, "")).await;
     let api = Api::<AccessRequest>::default_namespaced(admin);
     for (flags, code, expect, generation) in [

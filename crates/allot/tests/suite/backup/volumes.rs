@@ -51,6 +51,7 @@ async fn restored_deadline_ends_all_access_and_keeps_the_volume() {
         "spec": {"dedicated": true, "idleGrace": "0s", "maxLifetime": "1h"}});
     admin.can(Create, &binding).await;
     admin.can(Create, &purpose).await;
+    admin.wait_for(&purpose, |it| it["status"].is_object()).await;
     let (created, request) = (Instant::now(), object("ClusterRequest", "db", json!({})));
     check(&env, "create cluster db --pods --purpose short", 0, "Created cluster");
     let granted = tenant.wait_for(&request, |it| !it.is_null()).await;
