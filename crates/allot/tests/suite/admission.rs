@@ -6,7 +6,9 @@ use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Api, Client};
 use serde_json::{Value, json};
 
-use crate::harness::{Server, TestEnv, client, create, create_namespace, kube_apiserver_in_soak, wait_for};
+use crate::harness::{
+    Server, TestEnv, client, create, create_namespace, kube_apiserver_in_soak, retry_forbidden, wait_for,
+};
 use crate::requests::is_ready;
 
 const BASE: &str = "/apis/cluster.openmcp.cloud/v1alpha1";
@@ -26,7 +28,11 @@ async fn alice(env: &TestEnv, admin: &Client) -> Client {
     let mut config = config.expect("a valid kubeconfig");
     config.auth_info.impersonate = Some("alice".to_owned());
     config.auth_info.impersonate_groups = Some(vec!["team".to_owned()]);
-    Client::try_from(config).expect("a client")
+    let alice = Client::try_from(config).expect("a client");
+
+    let bindings = Api::<ClusterRoleBinding>::all(alice.clone());
+    retry_forbidden(|| bindings.get("alice")).await;
+    alice
 }
 
 pub(crate) struct ApiResponse {

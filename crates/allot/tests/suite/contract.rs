@@ -214,6 +214,7 @@ async fn check_dedicated_cluster(admin: &Client, capabilities: &Capabilities) {
     let everything = json!([{"apiGroups": [""], "resources": ["configmaps"], "verbs": ["*"]}]);
     let kubeconfig = grant_access(admin, "a", "r", json!([{"namespace": "default", "rules": everything}])).await;
     let target = Api::<ConfigMap>::namespaced(client_from(&kubeconfig).await, "default");
+    wait_for_rbac(&target, capabilities).await;
     create(&target, json!({"metadata": {"name": "c"}, "data": {"a": "b"}})).await;
     let other = Api::<Secret>::namespaced(client_from(&kubeconfig).await, "default");
     assert_eq!(code(other.list(&ListParams::default()).await), 403, "Secrets were not requested");
@@ -229,6 +230,7 @@ async fn check_dedicated_cluster(admin: &Client, capabilities: &Capabilities) {
             let rules = json!([{"namespace": "default", "rules": everything}]);
             let second = grant_access(admin, "b", "second", rules).await;
             let maps = Api::<ConfigMap>::namespaced(client_from(&second).await, "default");
+            wait_for_rbac(&maps, capabilities).await;
             assert_eq!(code(maps.get("c").await), 404, "the clusters must be isolated");
         }
         SecondCluster::MaxClustersReached => {
@@ -413,6 +415,13 @@ async fn grant_access(admin: &Client, name: &str, request: &str, permissions: Va
     let secret = granted.status.and_then(|status| status.access).expect("access").secret_ref.name;
     let secret = Api::<Secret>::namespaced(admin.clone(), "team").get(&secret).await.expect("the Secret");
     String::from_utf8(secret.data.expect("data")["kubeconfig"].0.clone()).expect("text")
+}
+
+/// Waits until kube-apiserver applies a new role. In a logical cluster, granted access must work at once.
+async fn wait_for_rbac(maps: &Api<ConfigMap>, capabilities: &Capabilities) {
+    if !capabilities.is_logical {
+        retry_forbidden(|| maps.get_opt("any")).await;
+    }
 }
 
 async fn revoke(admin: &Client, name: &str) {

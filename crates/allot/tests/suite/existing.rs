@@ -238,9 +238,10 @@ async fn imported_cluster_lifecycle() {
     );
     let tenant = client_from(&first).await;
     let maps = Api::<ConfigMap>::namespaced(tenant.clone(), "foo-app");
+    retry_forbidden(|| maps.get_opt("m")).await;
     create(&maps, json!({"metadata": {"name": "m"}})).await;
     let namespaces = Api::<Namespace>::all(tenant.clone());
-    assert_eq!(code(namespaces.get("default").await), 200);
+    retry_forbidden(|| namespaces.get("default")).await;
     assert_eq!(code(namespaces.delete("default", &DeleteParams::default()).await), 403);
     assert_eq!(code(Api::<ConfigMap>::namespaced(tenant.clone(), "default").get("unrelated").await), 403);
     assert_eq!(code(Api::<Secret>::all(tenant.clone()).list(&ListParams::default()).await), 403);
@@ -311,5 +312,8 @@ async fn imported_cluster_lifecycle() {
     request_cluster(&admin, "mine", json!({"purposes": [SHARED], "dedicated": true})).await;
     wait_for(&requests, "mine", is_ready).await;
     let fourth = grant_access(&admin, "d", "mine", json!([{"rules": [rule(&["*"], "*", &["*"])]}])).await;
-    create_namespace(&client_from(&fourth).await, "anything").await;
+    let owner = client_from(&fourth).await;
+    let namespaces = Api::<Namespace>::all(owner.clone());
+    retry_forbidden(|| namespaces.get("default")).await;
+    create_namespace(&owner, "anything").await;
 }
