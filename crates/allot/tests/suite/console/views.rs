@@ -379,7 +379,10 @@ async fn hosts_and_quotas_appear_where_the_user_can_read_them() {
         .has("Administrators only")
         .has("Network isolated: failed")
         .has("repair NetworkIsolated");
-    admin.page(&format!("/clusters/default/{cluster}"), "No Pods yet").await.has("3/50").has("30m/8");
+    let path = format!("/clusters/default/{cluster}");
+    // The Pods are read directly, but the usage comes from the console's cache.
+    admin.page(&path, "3/50").await;
+    admin.page(&path, "No Pods yet").await.has("3/50").has("30m/8");
     limits_the_list_of_pods(&admin).await;
     Session::tenant(&fixture.env, "alice", "default").await.page("/overview", "Capacity").await.lacks("Hosts");
 }
