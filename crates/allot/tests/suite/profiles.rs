@@ -14,7 +14,7 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
 use crate::harness::{
-    Server, TestEnv, client, create, create_namespace, kube_apiserver_in_soak, wait_for, wait_for_deletion,
+    Server, TestEnv, client, create, create_namespace, eventually, kube_apiserver_in_soak, wait_for, wait_for_deletion,
 };
 
 /// Returns the date `seconds` from now.
@@ -96,6 +96,15 @@ impl Fixture {
 fn private_profile(name: &str, machine: &str) -> Value {
     let machine = json!({"name": machine, "cpu": "4", "gpu": "0", "memory": "16Gi"});
     json!({"metadata": {"name": name}, "spec": {"parent": "central", "machineTypes": [machine]}})
+}
+
+/// Returns the private profile `own`, whose two image versions expire `seconds` from now.
+fn expiring_profile(seconds: u64) -> Value {
+    let date = from_now(seconds);
+    let image = json!({"name": "own", "versions": [
+        {"version": "1.0.0", "expirationDate": date, "cri": [{"name": "containerd"}], "architectures": ["amd64"]},
+        {"version": "2.0.0", "expirationDate": date, "cri": [{"name": "containerd"}], "architectures": ["amd64"]}]});
+    json!({"metadata": {"name": "own"}, "spec": {"parent": "central", "machineImages": [image]}})
 }
 
 fn status(profile: &PrivateCloudProfile) -> PrivateCloudProfileStatus {
@@ -182,13 +191,10 @@ async fn expired_version_is_removed_unless_in_use() {
     kube_apiserver_in_soak!();
     let fixture = Fixture::start().await;
     let private = fixture.private("one");
-    let soon = from_now(4);
-    let image = json!({"name": "own", "versions": [
-        {"version": "1.0.0", "expirationDate": soon, "cri": [{"name": "containerd"}], "architectures": ["amd64"]},
-        {"version": "2.0.0", "expirationDate": soon, "cri": [{"name": "containerd"}], "architectures": ["amd64"]}]});
-    let spec = json!({"parent": "central", "machineImages": [image]});
-    create(&private, json!({"metadata": {"name": "own"}, "spec": spec})).await;
+    create(&private, expiring_profile(3600)).await;
     create(&fixture.shoots("one"), shoot("s", "PrivateCloudProfile", "own", "own", "1.0.0")).await;
+    // Admission rejects a date that has passed before the write arrives.
+    eventually(async || private.patch("own", &PatchParams::default(), &Patch::Merge(expiring_profile(4))).await).await;
 
     let profile = wait_for(&private, "own", |profile| {
         status(profile).removed.len() == 1 && status(profile).expired_in_use.len() == 1
