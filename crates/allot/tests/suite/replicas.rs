@@ -1,7 +1,6 @@
 //! Leader election, failover and webhook configuration of `allot controllers`.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestGrant};
 use allotment_testkit::ports;
@@ -15,7 +14,7 @@ use serde_json::json;
 use crate::access::setup_access;
 use crate::harness::{
     LEADER_MESSAGE, SHORT_LEASE, STANDBY_MESSAGE, Server, TIMEOUT, TestEnv, allot, client, client_from, code, create,
-    create_namespace, external_only, kube_apiserver_in_soak, wait_for,
+    create_namespace, eventually, external_only, kube_apiserver_in_soak, wait_for,
 };
 use crate::requests::is_ready;
 
@@ -27,6 +26,16 @@ fn request(name: &str) -> serde_json::Value {
 async fn holder(admin: &Client) -> String {
     let lease = Api::<Lease>::namespaced(admin.clone(), "allot-system").get("allot-controllers").await;
     lease.expect("the Lease").spec.and_then(|spec| spec.holder_identity).unwrap_or_default()
+}
+
+/// Waits until the Lease has a holder other than `former`, and returns it.
+async fn wait_for_new_holder(admin: &Client, former: &str) -> String {
+    eventually(async || {
+        let current = holder(admin).await;
+        let is_new = !current.is_empty() && current != former;
+        if is_new { Ok(current) } else { Err(format!("the Lease has the holder {current:?}")) }
+    })
+    .await
 }
 
 #[tokio::test]
@@ -107,16 +116,12 @@ async fn paused_leader_steps_down_after_resuming() {
     kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let first = Server::replica(&env, "first", &SHORT_LEASE).await;
-    let second = Server::replica(&env, "second", &[]).await;
     let admin = client(&env.kubeconfig()).await;
-    let before = holder(&admin).await;
+    // The first replica can lose its short Lease at any time, so read its identity while it has no rival.
+    let before = wait_for_new_holder(&admin, "").await;
+    let second = Server::replica(&env, "second", &[]).await;
     first.signal("STOP");
-    let started = tokio::time::Instant::now();
-    while holder(&admin).await == before {
-        assert!(started.elapsed() < TIMEOUT, "the standby did not acquire the Lease: {}", second.log());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    let now = holder(&admin).await;
+    let now = wait_for_new_holder(&admin, &before).await;
     first.signal("CONT");
     first.wait_for_log("lost the leader Lease").await;
     second.wait_for_log(LEADER_MESSAGE).await;
@@ -258,7 +263,8 @@ async fn leader_that_cannot_listen_releases_the_lease() {
     let listen = taken.local_addr().expect("an address").to_string();
     let kubeconfig = env.controller_kubeconfig();
     let mut command = allot(&env);
-    command.args(["controllers", "--lease-duration", "3s", "--listen", &listen]);
+    // The Lease must survive a stall while the replica waits for the address, which takes twice this duration.
+    command.args(["controllers", "--lease-duration", "9s", "--listen", &listen]);
     command.arg("--kubeconfig").arg(kubeconfig).arg("--data-dir").arg(env.data());
     let task = tokio::task::spawn_blocking(move || command.output().expect("allot runs"));
     let output = tokio::time::timeout(TIMEOUT, task).await.expect("the process exits").expect("no panic");

@@ -44,6 +44,8 @@ async fn hands_over_through_both_rollout_phases() {
 
     cluster.fails(&["apply", &first], "would return to 2.0.0");
     incoming.kill().await.expect("the updater is running");
+    // The next updater waits until the killed one's Lease has expired.
+    cluster.send("PATCH", LEASE, json!({"spec": {"leaseDurationSeconds": 1}})).await;
     restarts_with_another_profile(cluster, &first).await;
 }
 
@@ -53,7 +55,7 @@ fn release(env: &TestEnv, version: &str, variables: Value) -> String {
     std::os::unix::fs::symlink(built, &binary).expect("a link to the binary");
     let container = json!({
         "name": "updater", "image": format!("allot:{version}"), "command": [binary], "env": variables,
-        "args": ["release", "run", "--payload={{.ReleaseImage}}", "--interval=1s", "--lease-duration=3s"],
+        "args": ["release", "run", "--payload={{.ReleaseImage}}", "--interval=1s"],
     });
     let template = json!({"metadata": {"labels": {"app": "updater"}}, "spec": {"containers": [container]}});
     let spec = json!({"spec": {"selector": {"matchLabels": {"app": "updater"}}, "template": template}});
