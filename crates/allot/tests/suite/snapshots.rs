@@ -98,6 +98,9 @@ async fn team_copies_a_snapshot_that_outlives_its_source() {
     run("create snapshot golden --cluster base", 0, "contains 2 Secrets,");
     run("create snapshot golden --cluster base", 1, "pass --replace");
     base.can(Create, &later).await;
+    // The command fails on a denial that the scheduler does not revise within a second.
+    let denied = object("ClusterRequest", "team/first", json!({}));
+    admin.wait_for(&denied, |it| it["status"]["status"] != "Denied").await;
     let first = create("first --from golden", "a copy of snapshot team/golden");
     check_copy(&first).await;
     create("first --from golden", "is not copied again");
