@@ -15,7 +15,7 @@ use crate::access::is_granted;
 use crate::existing::{SHARED, apply_example, count_access_objects, grant_access, kubernetes, request_cluster};
 use crate::harness::{
     Server, TIMEOUT, TestEnv, client, client_from, code, create, create_namespace, embedded_only, impersonate,
-    wait_for, wait_for_deletion,
+    retry_forbidden, wait_for, wait_for_deletion,
 };
 use crate::requests::is_ready;
 
@@ -25,7 +25,15 @@ const POLICY_NAME: &str = "allotment-prefixes";
 async fn tenant(admin: &Client, name: &str, prefix: &str) -> Client {
     request_cluster(admin, name, json!({"purposes": [SHARED], "prefix": prefix})).await;
     wait_for(&Api::<ClusterRequest>::namespaced(admin.clone(), "team"), name, is_ready).await;
-    client_from(&grant_access(admin, name, name, permissions()).await).await
+    connect(admin, name, name).await
+}
+
+/// Requests access, and returns its client once the imported cluster's authorizer has the new roles.
+async fn connect(admin: &Client, name: &str, request: &str) -> Client {
+    let caller = client_from(&grant_access(admin, name, request, permissions()).await).await;
+    let namespaces = Api::<Namespace>::all(caller.clone());
+    retry_forbidden(|| namespaces.get_opt("none")).await;
+    caller
 }
 
 fn permissions() -> Value {
@@ -101,7 +109,9 @@ async fn modified_or_deleted_policy_is_restored() {
         variable.expression = variable.expression.replace("'one-'", "'any'");
     }
     assert!(is_weakened(&edited));
-    policies.replace(POLICY_NAME, &PostParams::default(), &edited).await.expect("the write succeeds");
+    // An update could conflict with the controller manager, which writes the policy's status.
+    let weaken = Patch::Merge(json!({"spec": edited.spec}));
+    policies.patch(POLICY_NAME, &PatchParams::default(), &weaken).await.expect("the write succeeds");
     wait_for(&policies, POLICY_NAME, |found| !is_weakened(found)).await;
     assert!(started.elapsed() < Duration::from_secs(20), "it took {:?}", started.elapsed());
     wait_for_code(&first, "bar", 403, "after the repair").await;
@@ -256,7 +266,7 @@ async fn preexisting_names_block_a_prefix() {
     wait_for(&requests, "one", is_ready).await;
     let grant = Api::<ClusterRequestGrant>::namespaced(admin.clone(), "team").get("one").await.expect("a Grant");
     assert_ne!(grant.spec.prefix, "cert-");
-    let again = client_from(&grant_access(&admin, "again", "one", permissions()).await).await;
+    let again = connect(&admin, "again", "one").await;
     assert_confined(&again, &grant.spec.prefix, "with the new prefix").await;
     assert!(is_granted(&access.get("again").await.expect("the object exists")));
 
