@@ -189,7 +189,9 @@ async fn objects_stay_inactive_until_the_operator_has_seen_what_becomes_public()
     fixture.wait_for_copies("/api/v1/services", "/spec/type", json!(["ClusterIP"])).await;
 
     let admin = client(&fixture.env.kubeconfig()).await;
-    wait_for_text(&admin, "/apis/cluster.openmcp.cloud/v1alpha1/clusters", "Ingress default/foreign").await;
+    for inactive in ["Ingress default/foreign", "Ingress default/web", "Service default/web"] {
+        wait_for_text(&admin, "/apis/cluster.openmcp.cloud/v1alpha1/clusters", inactive).await;
+    }
     let listed =
         "their names:\n  Ingress default/web of cluster team/shop\n  Service default/web of cluster team/shop\nNothing";
     fixture.add_host("--domain apps.test --load-balancers 1", 1, listed);
