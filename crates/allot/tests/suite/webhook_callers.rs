@@ -294,6 +294,8 @@ async fn changes_that_bypassed_admission_are_reported_and_grant_no_roles() {
         create(&shoots, shoot(name, "1.31.0")).await;
     }
     wait_for_admins(&["alice", "bob", "carol"]).await;
+    // The status follows the last role. After the bypass, the owner would not get a missing one.
+    wait_for(&projects, "p", |project| project.status.is_some()).await;
 
     // A new key signs the existing objects, as it does in an upgrade.
     assert!(server.interrupt().await.success());
