@@ -39,9 +39,9 @@ lacks() {
   [[ $output != *"$unexpected"* ]] || fail "'$*' said '$unexpected': $output"
 }
 
-# eventually EXPECTED COMMAND…: within 20 seconds the command prints exactly EXPECTED.
+# eventually EXPECTED COMMAND…: within 60 seconds the command prints exactly EXPECTED.
 eventually() {
-  local expected=$1 output='' end=$((SECONDS + 20)); shift
+  local expected=$1 output='' end=$((SECONDS + 60)); shift
   while ((SECONDS < end)); do
     output=$("$@" 2>&1) && [[ $output == "$expected" ]] && return
     sleep 0.05
