@@ -178,7 +178,19 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let pid_file = temp.path().join("pid");
         let script = format!("(sleep 600; true) & echo $! > {}; wait", pid_file.display());
-        let error = sh(&script, "", Duration::from_millis(500)).await.expect_err("a timeout");
+        // The time runs out only after the shell has started its child.
+        let expire = async {
+            let start = tokio::time::Instant::now();
+            while !std::fs::read_to_string(&pid_file).is_ok_and(|id| id.ends_with('\n')) {
+                assert!(start.elapsed() < TIMEOUT, "the shell has not written the PID file");
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+            tokio::time::pause();
+            tokio::time::advance(TIMEOUT).await;
+            tokio::time::resume();
+        };
+        let (result, ()) = tokio::join!(sh(&script, "", TIMEOUT), expire);
+        let error = result.expect_err("a timeout");
         assert!(matches!(error, ProgramError::TooSlow { .. }), "{error}");
         let id = std::fs::read_to_string(&pid_file).expect("the PID file");
         let start = tokio::time::Instant::now();
