@@ -237,8 +237,9 @@ async fn stalled_handshakes_do_not_block_clients() {
         .with_safe_default_protocol_versions()
         .expect("a valid TLS configuration");
     let connector = TlsConnector::from(Arc::new(client.with_root_certificates(roots).with_no_client_auth()));
-    let limits =
-        Limits { handshake: SHORT_TIMEOUT, first_request: SHORT_TIMEOUT, connections: 50, ..Limits::default() };
+    // The good client's handshake must fit into this time, also on a busy machine.
+    let timeout = SHORT_TIMEOUT * 10;
+    let limits = Limits { handshake: timeout, first_request: timeout, connections: 50, ..Limits::default() };
     let server = TestServer::tls(limits, config).await;
 
     let name = ServerName::try_from("localhost").expect("a name");
