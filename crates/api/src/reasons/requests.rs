@@ -39,6 +39,7 @@ string_enums! {
         /// Denied: the ClusterSnapshot is unfinished, failed, lost or being deleted. The message says which.
         SnapshotNotReady,
         /// Denied: admission has not checked that the request's author may use the ClusterSnapshot. Recreate the request.
+        /// For an author with the role `creator`, the snapshot must be taken with `--for-creators`.
         SnapshotNotAllowed,
         /// Denied: the request asks for another Kubernetes version than the snapshot's. Omit the version.
         SnapshotVersionMismatch,
