@@ -24,7 +24,7 @@ fn restored() -> (Fixture, String) {
     fixture.drift_checks.clear();
     fixture.store.now += 1;
 
-    let uid = cluster_of(&fixture, "own")["uid"].as_str().unwrap().to_owned();
+    let uid = cluster_of(&fixture, "own")["uid"].as_str().expect("a UID").to_owned();
     (fixture, uid)
 }
 
