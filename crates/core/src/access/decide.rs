@@ -21,7 +21,7 @@ use super::remote_objects::{Changes, Subject};
 use super::renewal::renew_after;
 use super::revocation::{delete_secret, finish_deletion, refuse, refuse_platform_access, revoke};
 use super::status::{self, Outcome};
-use super::{delegated, holders, remote_objects, secret_reader, suspension};
+use super::{delegated, holders, remote_objects, secret_reader, sign_ins, suspension};
 use crate::metadata::{annotate, apply_metadata_with_labels, has_finalizer, whole_seconds};
 use crate::providers::one_line;
 use crate::requests::RequestIndex;
@@ -68,7 +68,13 @@ pub fn decide_access(index: &RequestIndex, observed: &AccessObserved<'_>) -> Acc
         AccessMethod::ExistingOidc => decide_platform_access(observed, &allowed, uid, None),
         AccessMethod::Provider(provider) => delegated::fulfil(index, observed, &allowed, provider),
     };
-    suspension::withhold_grants(index, observed, plan)
+    let plan = suspension::withhold_grants(index, observed, plan);
+
+    // A write that fails must not keep a blocked user's tokens alive, so the cluster changes first.
+    if matches!(plan, AccessPlan::Done { .. }) {
+        return sign_ins::mark_blocked_users(index, request).unwrap_or(plan);
+    }
+    plan
 }
 
 /// Returns the next step for an AccessRequest that bypassed admission, and whose creator is therefore unknown.

@@ -67,5 +67,5 @@ pub mod people {
     pub use super::other_people::OtherAccess;
     pub use super::secret_reader::secret_reader_rbac;
     pub use super::shared_files::is_named_as_share;
-    pub use super::sign_ins::{Visitor, account_users, decide_sign_in, has_signed_in, known_groups};
+    pub use super::sign_ins::{Visitor, account_users, decide_sign_in, has_ended_for, has_signed_in, known_groups};
 }

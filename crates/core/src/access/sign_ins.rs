@@ -16,10 +16,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::authorize::{Refused, annotation};
-use super::holders;
+use super::{AccessPlan, holders};
 use crate::lifetimes;
-use crate::metadata::whole_seconds;
+use crate::metadata::{annotate, whole_seconds};
 use crate::requests::RequestIndex;
+use crate::write::Kind;
 
 /// The timeout of a team that sets none.
 const DEFAULT_SIGN_IN_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
@@ -43,6 +44,9 @@ struct SignIn {
     /// The user's groups, as far as the team or the request names them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     groups: Vec<String>,
+    /// Whether a block has ended the user's part in a group's access. An unblock does not bring it back.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    ended: bool,
 }
 
 /// A person who has presented a valid token of the platform API.
@@ -71,7 +75,8 @@ impl SignIns {
 
     fn insert(&mut self, user: &str, sign_in: SignIn) {
         if self.0.len() >= MAX_PEOPLE && !self.0.contains_key(user) {
-            let oldest = self.0.iter().min_by_key(|(_, it)| it.at).map(|(user, _)| user.clone());
+            // Without its record, a user whose access has ended could join again.
+            let oldest = self.0.iter().min_by_key(|(_, it)| (it.ended, it.at)).map(|(user, _)| user.clone());
             self.0.remove(&oldest.unwrap_or_default());
         }
         self.0.insert(user.to_owned(), sign_in);
@@ -91,9 +96,13 @@ pub fn decide_sign_in(
     }
     let mut sign_ins = SignIns::of(request).ok()?;
     let previous = sign_ins.0.get(visitor.name);
+    if previous.is_some_and(|previous| previous.ended) {
+        return None;
+    }
+
     let is_included = holder.includes(visitor.name, visitor.groups);
     let current = if holder.kind == SubjectKind::User {
-        SignIn { at: whole_seconds(now), groups: relevant_groups(index, request, visitor) }
+        SignIn { at: whole_seconds(now), groups: relevant_groups(index, request, visitor), ended: false }
     } else {
         // A group's record lists only the people who have asked for a token of this access.
         let joins = is_included && visitor.wants_token;
@@ -102,7 +111,7 @@ pub fn decide_sign_in(
         }
         // The Unix epoch suspends the tokens of a person who has left the group.
         let at = if is_included { whole_seconds(now) } else { Timestamp::UNIX_EPOCH };
-        SignIn { at, groups: Vec::new() }
+        SignIn { at, groups: Vec::new(), ended: false }
     };
     let interval = timeout(index, request) / RECORDS_PER_TIMEOUT;
     let is_recorded = previous.is_some_and(|previous| {
@@ -125,6 +134,30 @@ pub fn has_signed_in(request: &AccessRequest, user: &str) -> bool {
     SignIns::of(request).is_ok_and(|sign_ins| sign_ins.0.contains_key(user))
 }
 
+/// Returns whether a block has ended a user's part in a group's access.
+pub fn has_ended_for(request: &AccessRequest, user: &str) -> bool {
+    SignIns::of(request).is_ok_and(|sign_ins| sign_ins.0.get(user).is_some_and(|sign_in| sign_in.ended))
+}
+
+/// Records the blocked users of a group's access, so that an unblock revives none of their tokens and webhooks.
+pub(super) fn mark_blocked_users(index: &RequestIndex, request: &AccessRequest) -> Option<AccessPlan> {
+    if request.spec.subject.as_ref()?.kind != SubjectKind::Group {
+        return None;
+    }
+
+    let recorded = SignIns::of(request).ok()?;
+    let mut marked = recorded.clone();
+    for (user, sign_in) in &mut marked.0 {
+        sign_in.ended |= holders::find_block(index, request, user).is_some();
+    }
+    if marked == recorded {
+        return None;
+    }
+
+    let annotations = BTreeMap::from([(names::SIGN_INS, Some(json!(marked).to_string()))]);
+    Some(AccessPlan::Record(annotate(Kind::AccessRequest, &request.metadata, &annotations)))
+}
+
 /// Returns the groups of a request's holder, as far as the platform knows them.
 pub fn known_groups(request: &AccessRequest, holder: &AccessSubject) -> Vec<String> {
     holders::groups_of(request, holder, &SignIns::of(request).unwrap_or_default()).to_vec()
@@ -138,7 +171,7 @@ pub fn account_users(index: &RequestIndex, request: &AccessRequest) -> Option<St
     let timeout = timeout(index, request);
     let mut lines = Vec::new();
     for (user, sign_in) in SignIns::of(request).ok()?.0 {
-        let state = if holders::find_block(index, request, &user).is_some() {
+        let state = if sign_in.ended || holders::find_block(index, request, &user).is_some() {
             BLOCKED.to_owned()
         } else if sign_in.at == Timestamp::UNIX_EPOCH {
             LEFT_GROUP.to_owned()

@@ -8,7 +8,7 @@ use allotment_apiserver::auth::{GROUP_AUTHENTICATED, Person, TokenSpec, UserInfo
 use allotment_apiserver::service::RouteRequest;
 use allotment_apiserver::status::ApiError;
 use allotment_controllers::cluster_id;
-use allotment_core::access::people::{Visitor, namespaces_of};
+use allotment_core::access::people::{Visitor, has_ended_for, namespaces_of};
 use allotment_core::access::personal_grant;
 use allotment_core::write::ObjectKey;
 use allotment_machinery::names::dns1123_subdomain;
@@ -42,7 +42,7 @@ impl Logins {
         self.with_index(|index| {
             let mut listed = Vec::new();
             for (access, subject) in index.personal_access() {
-                if !subject.includes(&user.name, &user.groups) {
+                if !subject.includes(&user.name, &user.groups) || has_ended_for(access, &user.name) {
                     continue;
                 }
                 // A group's access stays granted while one of its people is blocked.
@@ -96,6 +96,12 @@ impl Logins {
         for namespace in namespaces_of(&access) {
             self.check_block(namespace, &user.name)?;
         }
+        if has_ended_for(&access, &user.name) {
+            return Err(denied(
+                "it ended when you were blocked; ask the team to share the cluster with your user name",
+            ));
+        }
+
         let now = self.env.now();
         let (grant, id) = self.with_index(|index| {
             let grant = personal_grant(index, &access, &subject, now).map_err(|cause| denied(&cause))?;

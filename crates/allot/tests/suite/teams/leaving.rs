@@ -275,10 +275,12 @@ impl<'a> Case<'a> {
         person.sees("create cluster again --write-kubeconfig -", "Created").await;
         // What they may have copied stays invalid.
         for (credential, probe) in &self.probes {
-            let returns = matches!(credential, Credential::Login | Credential::SharedWithTheirGroup);
+            let returns = *credential == Credential::Login;
             assert!(returns || !probe.works().await, "{credential:?} works after the block was lifted");
         }
-        person.cannot(&format!("get kubeconfig other -n {}", self.namespace), "");
+        for cluster in ["other", "third"] {
+            person.cannot(&format!("get kubeconfig {cluster} -n {}", self.namespace), "");
+        }
     }
 }
 
