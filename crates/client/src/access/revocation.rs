@@ -66,7 +66,7 @@ pub async fn preview(scope: &Scope, access: &AccessRequest) -> anyhow::Result<Pr
 
 /// Fails unless the identity of an AccessRequest has left its cluster. The platform must have finished with the request,
 /// and `access` is its state from before.
-pub(crate) async fn confirm(scope: &Scope, access: &AccessRequest) -> anyhow::Result<()> {
+pub async fn confirm(scope: &Scope, access: &AccessRequest) -> anyhow::Result<()> {
     let cluster = find_cluster(scope, access).await;
     let deadline = Instant::now() + RETRY_TIMEOUT.min(scope.remaining());
     loop {

@@ -1,7 +1,8 @@
 //! `allot confirm-access`: ends the suspension of access after a restore, except for the entries that are struck.
 
-use allotment_api::requests::{AccessPolicy, AccessRequest, AccessSubject, Cluster, SubjectKind};
+use allotment_api::requests::{AccessPolicy, AccessRequest, AccessSubject, SubjectKind};
 use allotment_api::tenancy::Project;
+use allotment_client::access::revocation;
 use allotment_client::access::sign_in::login_info;
 use allotment_client::calls::errors;
 use allotment_client::calls::listing::{self, ListError, NotServed};
@@ -15,7 +16,6 @@ use allotment_store::Tenant;
 use allotment_system::exit::{Code, Failure, Outcome};
 use anyhow::{anyhow, bail};
 use k8s_openapi::api::core::v1::ServiceAccount;
-use kube::ResourceExt as _;
 use serde_json::json;
 
 use super::access::{AccessEntry, EntryKind, ReturningAccess};
@@ -122,19 +122,7 @@ async fn delete<K: Object>(scope: &Scope, name: &str) -> anyhow::Result<Option<K
 
 async fn strike_request(scope: &Scope, name: &str) -> anyhow::Result<()> {
     let Some(request) = delete::<AccessRequest>(scope, name).await? else { return Ok(()) };
-
-    for cluster in listing::all::<Cluster>(&scope.platform, None).await? {
-        let mut leftovers = cluster.status.iter().flat_map(|status| &status.leftovers);
-        if leftovers.any(|leftover| request.uid().as_ref() == Some(&leftover.uid)) {
-            bail!(
-                "the identity of AccessRequest {}/{name} is still in Cluster {}; run `allot take-over` or repair that \
-                 Cluster, and confirm when its status has no leftovers",
-                scope.namespace,
-                cluster.name_any()
-            );
-        }
-    }
-    Ok(())
+    revocation::confirm(scope, &request).await
 }
 
 async fn strike_member(platform: &PlatformClient, team: &str, name: &str) -> anyhow::Result<()> {
