@@ -3,38 +3,27 @@
 use allotment_controllers::instance::read_instance;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::authentication::v1::TokenRequest;
-use k8s_openapi::api::core::v1::{ConfigMap, Secret, ServiceAccount};
+use k8s_openapi::api::core::v1::{Secret, ServiceAccount};
 use k8s_openapi::api::rbac::v1::ClusterRoleBinding;
-use kube::api::{ListParams, PostParams};
+use kube::api::PostParams;
 use kube::{Api, Client};
 use serde_json::json;
 
 use super::check;
 use crate::harness::{
-    Server, TestEnv, client, client_from, client_with_token, code, create, eventually, is_external,
-    kube_apiserver_in_soak, until, wait_for,
+    TestEnv, client, client_from, client_with_token, create, is_external, kube_apiserver_in_soak, until, wait_for,
 };
-use crate::teams::Fixture;
+use crate::teams::{Fixture, read_once_served};
 
 const ADVICE: &str = "ask them to run `allot confirm-access`";
 const STRIKES: &str = "--strike AccessRequest/garden-shop/dev.alice --strike member/shop/invited:shop:omar";
 
-/// Reads from a cluster, once it is served.
-async fn read(cluster: &Client) -> Result<(), kube::Error> {
-    let config_maps = Api::<ConfigMap>::default_namespaced(cluster.clone());
-    eventually(async || match config_maps.list(&ListParams::default()).await {
-        Err(kube::Error::Api(status)) if [404, 503].contains(&status.code) => Err(status.message),
-        response => Ok(response.map(drop)),
-    })
-    .await
-}
-
 async fn assert_suspended(credentials: &[&Client]) {
-    for (index, credential) in credentials.iter().enumerate() {
-        let response = read(credential).await;
-        let is_suspended =
-            matches!(&response, Err(kube::Error::Api(it)) if it.code == 403 && it.message.contains(ADVICE));
-        assert!(is_suspended, "credential {index}: {response:?}");
+    for (index, credential) in credentials.iter().copied().enumerate() {
+        assert_eq!(read_once_served(credential).await, 403, "credential {index}");
+
+        let error = credential.apiserver_version().await.expect_err("every request is refused");
+        assert!(error.to_string().contains(ADVICE), "credential {index}: {error}");
     }
 }
 
@@ -86,12 +75,7 @@ async fn restored_access_is_suspended_until_it_is_confirmed_or_struck() {
         jane.can("share cluster dev --with alice --revoke", "Revoked");
     }
 
-    let Fixture { server, env } = fixture;
-    server.interrupt().await;
-    std::fs::remove_dir_all(env.data()).expect("the directory exists");
-    check(&env, "restore saved --data-dir data --take-over", 0, "All access is suspended");
-    let fixture = Fixture { server: Server::start(&env).await, env };
-
+    let fixture = fixture.restore("saved").await;
     assert_suspended(&credentials).await;
     fixture.person("jane").sees("create cluster other", ADVICE).await;
     check(&fixture.env, "doctor", 1, "allot confirm-access");
@@ -100,7 +84,7 @@ async fn restored_access_is_suspended_until_it_is_confirmed_or_struck() {
     leave_the_second_of_the_restore(&fixture.env).await;
     let line = "share cluster dev -n garden-shop --with auditor --static --write-kubeconfig -";
     let auditor = client_from(&fixture.operate(line, "")).await;
-    assert_eq!(code(read(&auditor).await), 200);
+    assert_eq!(read_once_served(&auditor).await, 200);
 
     // Neither a dry run, a mistyped entry, a member's attempt nor a crash confirms anything.
     let listed = fixture.operate(&format!("confirm-access --dry-run {STRIKES}"), "Nothing was changed");
@@ -113,9 +97,9 @@ async fn restored_access_is_suspended_until_it_is_confirmed_or_struck() {
     fixture.operate(&format!("confirm-access {STRIKES}"), "garden-shop/dev.bob");
     let mut codes = Vec::new();
     for credential in credentials {
-        codes.push(code(read(credential).await));
+        codes.push(read_once_served(credential).await);
     }
     assert_eq!(codes, [401, 401, 200, 200, 200, 200]);
-    assert_eq!(code(read(&fixture.person("jane").cluster("other").await).await), 200);
+    assert_eq!(read_once_served(&fixture.person("jane").cluster("other").await).await, 200);
     fixture.operate("confirm-access", "has no suspended access");
 }

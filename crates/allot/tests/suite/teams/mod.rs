@@ -57,6 +57,17 @@ impl Fixture {
         Fixture { server: Server::start(&self.env).await, env: self.env }
     }
 
+    /// Replaces the platform with a backup, whose access stays suspended.
+    pub(crate) async fn restore(self, backup: &str) -> Self {
+        let Fixture { server, env } = self;
+        server.interrupt().await;
+        std::fs::remove_dir_all(env.data()).expect("the directory exists");
+
+        let line = format!("restore {backup} --data-dir data --take-over");
+        check_command(allot(&env).current_dir(env.path()), &line, 0, "All access is suspended");
+        Fixture { server: Server::start(&env).await, env }
+    }
+
     /// Repeats a command of the operator until it has this exit code and text.
     pub(crate) async fn operate_until(&self, line: &str, code: i32, expected: &str) {
         eventually(async || {
@@ -224,6 +235,15 @@ async fn name_in(cluster: &Client) -> String {
 /// Returns the status code of a read.
 async fn read(cluster: &Client) -> u16 {
     code(Api::<ConfigMap>::default_namespaced(cluster.clone()).list(&ListParams::default()).await)
+}
+
+/// Like [`read`], for a platform that has just started.
+pub(crate) async fn read_once_served(cluster: &Client) -> u16 {
+    eventually(async || match read(cluster).await {
+        code @ (404 | 503) => Err(code),
+        code => Ok(code),
+    })
+    .await
 }
 
 /// Waits until a client's token is rejected.

@@ -1,6 +1,7 @@
 //! Takes every kind of ended credential through every way of coming back.
 //!
-//! To add a way, add a variant of [`Way`], its arm in [`Case::come_back`], and its entry in [`WAYS`].
+//! To add a way, add a variant of [`Way`], its arm in [`Case::come_back`], and its entry in [`WAYS`]. A restore comes
+//! last, because it replaces the platform.
 
 use k8s_openapi::api::core::v1::{ConfigMap, Secret, ServiceAccount};
 use k8s_openapi::api::rbac::v1::RoleBinding;
@@ -13,7 +14,7 @@ use allotment_api::requests::AccessRequest;
 
 use super::issuers::start_trusting;
 use super::leaving::install_webhook;
-use super::{Fixture, Person, arguments_of, job_access, read, wait_for_rejection};
+use super::{Fixture, Person, arguments_of, job_access, read, read_once_served, wait_for_rejection};
 use crate::harness::{
     TestEnv, allot, client, client_from, client_with_token, create, eventually, kube_apiserver_in_soak, wait_for,
 };
@@ -88,6 +89,9 @@ async fn no_ended_credential_returns_by_any_way() {
     let mut signed_in = Case::sign_in(&fixture, &issuer, "bank").await;
     for case in [&mut invited, &mut signed_in] {
         case.collect_credentials(&fixture).await;
+    }
+    fixture.operate("backup saved --data-dir data", "Wrote");
+    for case in [&invited, &signed_in] {
         case.leave(&fixture).await;
     }
 
@@ -95,6 +99,11 @@ async fn no_ended_credential_returns_by_any_way() {
         let case = if way == Way::Unblock { &signed_in } else { &invited };
         let cluster = case.come_back(&fixture, way).await;
         case.expect_ended(&fixture, way, cluster).await;
+    }
+
+    let _restored = fixture.restore("saved").await;
+    for case in [&invited, &signed_in] {
+        case.expect_refused_after_restore().await;
     }
 }
 
@@ -268,6 +277,14 @@ impl Case {
                 let client = client_with_token(&self.kubeconfig, &token).await;
                 assert_eq!(read(&client).await, 401, "the personal kubeconfig after {way:?}");
             }
+        }
+    }
+
+    /// An external API server is not in the backup, so there the revocations apply again, and give 401.
+    async fn expect_refused_after_restore(&self) {
+        for (credential, client) in self.clients(&self.kubeconfig).await {
+            let code = read_once_served(&client).await;
+            assert!([401, 403].contains(&code), "{credential:?} after a restore: {code}");
         }
     }
 
