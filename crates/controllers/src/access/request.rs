@@ -3,6 +3,7 @@
 mod delivery;
 mod handover;
 mod lifetime;
+mod prefixes;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -13,8 +14,8 @@ use allotment_api::reasons::{AccessReason, EventReason};
 use allotment_api::requests::{AccessRequest, Cluster, Leftover};
 use allotment_core::access::people::account_users;
 use allotment_core::access::{
-    AccessObserved, AccessPlan, Change, DriftCheck, LeftBehind, ObservedSecret, PrefixScan, RemoteObservation,
-    RemoteState, TargetCluster, decide_access, enforced_prefixes,
+    AccessObserved, AccessPlan, Change, DriftCheck, LeftBehind, ObservedSecret, RemoteObservation, RemoteState,
+    TargetCluster, decide_access,
 };
 use allotment_framework::{
     ConcurrencyKey, Env, Next, ObjectKey, Operation, Reconcile, ReconcileError, emit_warning, error_chain,
@@ -28,24 +29,21 @@ use kube::{Client, ResourceExt};
 use tracing::debug;
 
 use self::delivery::TokenDelivery;
+use self::prefixes::{CachedObstacle, ScanKey};
 use super::secret;
 use crate::area::Executor;
 use crate::error::ControllerError;
 use crate::moved::cluster_id;
 use crate::providers::external::objects;
 use crate::providers::{AdminAccess, ProviderError, ProviderRegistry};
+use crate::remote::PrefixPolicies;
 use crate::remote::rbac::{self, MANAGER};
-use crate::remote::{PrefixConflict, PrefixPolicies, find_prefix_conflict};
 use crate::requests::cache::{AccessSecret, RequestsCache, State};
 
 /// Maximum steps per reconcile before yielding to other keys. Granting and revoking need six each.
 const MAX_STEPS: usize = 16;
 /// Timeout for obtaining admin access to a cluster, reading it or changing it.
 const CLUSTER_TIMEOUT: Duration = Duration::from_secs(10);
-/// Timeout for a prefix scan, which needs one request per 500 cluster-scoped objects.
-const PREFIX_SCAN_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a prefix conflict or a failed scan is cached.
-const OBSTACLE_TTL: Duration = Duration::from_secs(30);
 /// Requeue delay for an unreachable cluster.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// Requeue delay just after the controller has started, when logical clusters are about to be served.
@@ -86,32 +84,10 @@ struct Decision {
     plan: AccessPlan,
 }
 
-/// The subject of a prefix scan.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct ScanKey {
-    cluster_uid: String,
-    prefix: String,
-}
-
-#[derive(Clone)]
-struct CachedObstacle {
-    obstacle: Obstacle,
-    expires: Timestamp,
-}
-
 /// A cluster that a reconcile has modified, and the AccessRequest for which it did so.
 struct ChangedCluster {
     key: ObjectKey,
     access_uid: String,
-}
-
-/// The reason why the first access under a prefix cannot be granted.
-#[derive(Clone)]
-enum Obstacle {
-    /// An object of this kind already uses the prefix.
-    InUse(String),
-    /// The scan failed for this reason.
-    ScanFailed(String),
 }
 
 /// The state of the target cluster as observed in this reconcile.
@@ -228,10 +204,6 @@ impl AccessController {
         self.last_checks.lock().ignore_poison()
     }
 
-    fn obstacles(&self) -> MutexGuard<'_, BTreeMap<ScanKey, CachedObstacle>> {
-        self.obstacles.lock().ignore_poison()
-    }
-
     /// Records the result of a completed reconcile: the target cluster is in sync or no longer exists.
     fn record_check(&self, request: &AccessRequest, users: Option<String>, observation: &Observation) {
         let uid = request.uid().unwrap_or_default();
@@ -305,84 +277,6 @@ impl AccessController {
                 Err(Observation::NotEnforced(error.reason(), error.redacted()))
             }
             Err(_) => Err(Observation::Unreachable(None)),
-        }
-    }
-
-    /// Checks whether existing objects use a tenant's prefix.
-    async fn check_prefix(
-        &self,
-        observation: Observation,
-        target: &TargetCluster,
-        prefix: &str,
-        tenant: &str,
-    ) -> Result<Observation, ReconcileError> {
-        let Observation::Read(mut state) = observation else { return Ok(Observation::NotRead) };
-        state.prefix = match self.find_obstacle(target, prefix, tenant).await? {
-            None => PrefixScan::Free,
-            Some(Obstacle::InUse(kind)) => PrefixScan::Borne(kind),
-            Some(Obstacle::ScanFailed(message)) => {
-                return Ok(Observation::NotEnforced(AccessReason::PrefixNotKnown, message));
-            }
-        };
-        Ok(Observation::Read(state))
-    }
-
-    /// Returns a recent obstacle, or else scans the cluster.
-    async fn find_obstacle(
-        &self,
-        target: &TargetCluster,
-        prefix: &str,
-        tenant: &str,
-    ) -> Result<Option<Obstacle>, ReconcileError> {
-        let key = ScanKey { cluster_uid: target.uid.clone(), prefix: prefix.to_owned() };
-        let cached = self.obstacles().get(&key).cloned();
-        if let Some(cached) = cached
-            && self.env.now() < cached.expires
-        {
-            return Ok(Some(cached.obstacle));
-        }
-        let Some(obstacle) = self.scan_prefix(target, prefix, tenant).await? else { return Ok(None) };
-        let expires = self.env.now().saturating_add(OBSTACLE_TTL).unwrap_or(Timestamp::MAX);
-        let mut obstacles = self.obstacles();
-        obstacles.retain(|_, cached| self.env.now() < cached.expires);
-        obstacles.insert(key, CachedObstacle { obstacle: obstacle.clone(), expires });
-        Ok(Some(obstacle))
-    }
-
-    async fn scan_prefix(
-        &self,
-        target: &TargetCluster,
-        prefix: &str,
-        tenant: &str,
-    ) -> Result<Option<Obstacle>, ReconcileError> {
-        let cluster = self.cache.read().clusters.get(&target.key).cloned();
-        let others = cluster.as_deref().map(enforced_prefixes).unwrap_or_default();
-        let attempt = async {
-            let Some(admin) = self.admin(target).await? else { return Ok(None) };
-            Ok::<_, ReconcileError>(find_prefix_conflict(&admin.client, prefix, tenant, &others).await?)
-        };
-        match tokio::time::timeout(PREFIX_SCAN_TIMEOUT, attempt).await {
-            Ok(Ok(None)) => Ok(None),
-            Ok(Ok(Some(PrefixConflict { kind, name }))) => {
-                // The name may belong to another customer, so report it only in an Event on the Cluster.
-                if let Some(cluster) = cluster {
-                    let message =
-                        format!("{kind} {name} uses tenant prefix {prefix:?} but does not belong to that tenant");
-                    emit_warning(&self.client, &self.env, cluster.as_ref(), EventReason::PrefixTaken, &message).await?;
-                }
-                Ok(Some(Obstacle::InUse(kind)))
-            }
-            Ok(Err(error)) => {
-                debug!(cluster = %target.key, error = %error_chain(&error), "prefix scan failed");
-                Ok(Some(Obstacle::ScanFailed(format!(
-                    "failed to list cluster-scoped objects: {}",
-                    status_message(&error)
-                ))))
-            }
-            Err(_) => {
-                let limit = PREFIX_SCAN_TIMEOUT.as_secs();
-                Ok(Some(Obstacle::ScanFailed(format!("timed out listing cluster-scoped objects after {limit} s"))))
-            }
         }
     }
 
