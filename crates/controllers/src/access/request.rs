@@ -36,8 +36,8 @@ use crate::error::ControllerError;
 use crate::moved::cluster_id;
 use crate::providers::external::objects;
 use crate::providers::{AdminAccess, ProviderError, ProviderRegistry};
-use crate::remote::PrefixPolicies;
 use crate::remote::rbac::{self, MANAGER};
+use crate::remote::{PrefixPolicies, released};
 use crate::requests::cache::{AccessSecret, RequestsCache, State};
 
 /// Maximum steps per reconcile before yielding to other keys. Granting and revoking need six each.
@@ -434,6 +434,13 @@ impl AccessController {
                     self.executor.apply(&write).await?;
                     self.last_checks().remove(&request.uid().unwrap_or_default());
                     return Ok(Next::Change);
+                }
+                AccessPlan::Unbind { cluster, user, write } => {
+                    if let Some(admin) = self.admin(&cluster).await? {
+                        let unbinding = tokio::time::timeout(CLUSTER_TIMEOUT, released::unbind(&admin.client, &user));
+                        unbinding.await.map_err(ReconcileError::other)??;
+                    }
+                    self.executor.apply(&write).await?;
                 }
                 AccessPlan::Forget(write) => {
                     self.revoke_secret_roles(&request).await?;

@@ -1,6 +1,6 @@
-//! Revokes the ServiceAccounts of former tenants in a target cluster.
+//! Revokes the ServiceAccounts of former tenants, and the bindings of former members, in a target cluster.
 
-use allotment_core::access::released::Revocation;
+use allotment_core::access::released::{Revocation, decide_unbinding};
 use allotment_framework::{is_conflict, is_not_found};
 use k8s_openapi::api::core::v1::ServiceAccount;
 use k8s_openapi::api::rbac::v1::{ClusterRoleBinding, RoleBinding};
@@ -17,11 +17,24 @@ pub(crate) async fn read_accounts(cluster: &Client) -> Result<Vec<Value>, kube::
 
 /// Lists all ServiceAccounts and all role bindings.
 pub(crate) async fn read(cluster: &Client) -> Result<(Vec<Value>, Vec<Value>), kube::Error> {
-    let all = ListParams::default();
     let accounts = read_accounts(cluster).await?;
+    Ok((accounts, read_bindings(cluster).await?))
+}
+
+async fn read_bindings(cluster: &Client) -> Result<Vec<Value>, kube::Error> {
+    let all = ListParams::default();
     let mut bindings = list::<ClusterRoleBinding>(cluster, &all).await?;
     bindings.extend(list::<RoleBinding>(cluster, &all).await?);
-    Ok((accounts, bindings))
+    Ok(bindings)
+}
+
+/// Removes a user from all role bindings. The caller must limit its time, because others can keep adding the user.
+pub(crate) async fn unbind(cluster: &Client, user: &str) -> Result<(), kube::Error> {
+    loop {
+        let bindings = read_bindings(cluster).await?;
+        let Some(plan) = decide_unbinding(user, &bindings) else { return Ok(()) };
+        apply(cluster, &plan).await?;
+    }
 }
 
 /// Applies a revocation. Skips objects that changed after they were read, so the caller must read again.

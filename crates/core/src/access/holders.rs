@@ -12,10 +12,11 @@ use allotment_api::tenancy::names::{CREATOR, team_of_invited};
 use allotment_api::tenancy::{InvitationState, Role};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
-use super::AccessPlan;
 use super::authorize::{Refused, annotation};
 use super::blocks::describe_block;
+use super::decide::active_cluster;
 use super::sign_ins::SignIns;
+use super::{AccessObserved, AccessPlan, RemoteObservation};
 use crate::metadata::{self, annotate};
 use crate::requests::RequestIndex;
 use crate::tenancy::Team;
@@ -149,9 +150,20 @@ pub(super) fn final_departure_time(index: &RequestIndex, request: &AccessRequest
 }
 
 /// Records that the holder has left, so that an unblock or a new member with their name does not get the access.
-pub(super) fn mark_departure(request: &AccessRequest) -> AccessPlan {
+pub(super) fn finish_departure(observed: &AccessObserved<'_>) -> AccessPlan {
+    let request = observed.request;
     let mark = BTreeMap::from([(names::HOLDER_LEFT, Some("true".to_owned()))]);
-    AccessPlan::Record(annotate(Kind::AccessRequest, &request.metadata, &mark))
+    let write = annotate(Kind::AccessRequest, &request.metadata, &mark);
+
+    // A personal token has the person's name, so the bindings of that name would apply to its next bearer.
+    let person = request.spec.subject.as_ref().filter(|subject| subject.kind == SubjectKind::User);
+    if let Some(person) = person
+        && let Some(cluster) = active_cluster(request)
+        && matches!(observed.inside, RemoteObservation::Read(_))
+    {
+        return AccessPlan::Unbind { cluster, user: person.name.clone(), write };
+    }
+    AccessPlan::Record(write)
 }
 
 /// Returns the block of a user in the request's namespace or in that of its target.

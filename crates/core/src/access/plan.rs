@@ -274,6 +274,15 @@ pub enum AccessPlan {
         /// The write that clears the AccessRequest's target annotations.
         write: Write,
     },
+    /// Remove a user from the cluster's role bindings, and then apply the write.
+    Unbind {
+        /// The Cluster.
+        cluster: TargetCluster,
+        /// The user's name.
+        user: String,
+        /// The write that makes the user's departure final.
+        write: Write,
+    },
     /// Clear the target annotations after all objects are deleted.
     Forget(Write),
     /// Remove the finalizer from a terminating AccessRequest.

@@ -16,7 +16,7 @@ use super::issuers::start_trusting;
 use super::leaving::install_webhook;
 use super::{Fixture, Person, arguments_of, job_access, read, read_once_served, wait_for_rejection};
 use crate::harness::{
-    TestEnv, allot, client, client_from, client_with_token, create, eventually, kube_apiserver_in_soak, wait_for,
+    TestEnv, allot, client, client_from, client_with_token, code, create, eventually, kube_apiserver_in_soak, wait_for,
 };
 use crate::login::Issuer;
 
@@ -150,6 +150,30 @@ async fn token_secrets_and_webhooks_end_with_the_member_who_brought_them_back() 
         let replacement = read_token(&cluster, &token).await;
         expect_working(&client_with_token(&kubeconfig, &replacement).await, name).await;
     }
+}
+
+#[tokio::test]
+async fn binding_inside_a_cluster_does_not_return_with_its_name() {
+    kube_apiserver_in_soak!();
+    let fixture = Fixture::new().await;
+    let kim = fixture.member("kim", "--team shop").cluster("dev").await;
+    let subjects = ["invited:shop:kim", "colleague"].map(|name| json!({"kind": "User", "name": name}));
+    let role = json!({"kind": "ClusterRole", "name": "admin"});
+    let binding = json!({"metadata": {"name": "theirs"}, "roleRef": role, "subjects": subjects});
+    create(&Api::<RoleBinding>::default_namespaced(kim), binding).await;
+    end_membership(&fixture, "team remove shop --user kim", "Removed");
+
+    let namesake = fixture.person("namesake");
+    let printed = fixture.operate("invite kim --team shop --role viewer", "Invited");
+    namesake.can(arguments_of(&printed), "Logged in");
+    fixture.operate("share cluster dev -n garden-shop --user kim --role view", "Shared");
+    let cluster = client_from(&namesake.can("get kubeconfig dev", "")).await;
+    expect_working(&cluster, "the new member").await;
+    assert_eq!(code(Api::<Secret>::default_namespaced(cluster).list(&Default::default()).await), 403);
+
+    let bindings = Api::<RoleBinding>::default_namespaced(client_from(&connect(&fixture, "shop", "dev")).await);
+    let remaining = bindings.get("theirs").await.expect("the binding stays").subjects.unwrap_or_default();
+    assert_eq!(Vec::from_iter(remaining.iter().map(|subject| subject.name.as_str())), ["colleague"]);
 }
 
 impl Case {
