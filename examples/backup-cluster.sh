@@ -8,6 +8,10 @@
 # `allot store new-key FILE`. Keep it outside DIR, and keep a copy off this machine, because a restore needs it.
 set -eu
 
+if [ $# -lt 3 ]; then
+  echo "usage: KEY_FILE=FILE backup-cluster.sh NAMESPACE CLUSTER DIR [KEEP]" >&2
+  exit 64
+fi
 namespace=$1
 cluster=$2
 dir=$3

@@ -12,6 +12,7 @@ mod request_body;
 mod routes;
 mod startup;
 mod streams;
+mod warnings;
 
 use std::borrow::Cow;
 use std::convert::Infallible;
@@ -46,7 +47,6 @@ use crate::nonresource;
 use crate::proxy::Route;
 use crate::proxy::sleep;
 use crate::query::Query;
-use crate::registry::Warnings;
 use crate::request::RequestInfo;
 use crate::server::{ApiServer, Context, Seat, TenantState};
 use crate::shares::{OWN_USAGE_PATH, RequestShare};
@@ -60,6 +60,7 @@ use request_body::read_body;
 pub use routes::{RouteRequest, Routes};
 pub use startup::StartupCaches;
 pub use streams::{StreamBody, StreamRequest, StreamRoutes};
+use warnings::{add_warnings, warn_and_refuse};
 
 /// The timeout for reading the body of an in-process request.
 const BODY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -304,6 +305,7 @@ async fn serve_tenant(
 ) -> Response<ResponseBody> {
     let (authenticated, user) = match authenticate_and_authorize(server, &tenant, parts, &info, audit).await {
         Ok(users) => users,
+        Err(error) if !info.is_resource && server.suspension().is_some() => return warn_and_refuse(&error, parts),
         Err(error) => return status_response(&error, errors_accept(parts)),
     };
     let mut cx = Context::new(server.clone(), tenant, user, info);
@@ -522,26 +524,6 @@ pub(crate) fn status_response(error: &ApiError, accept: Accept) -> Response<Resp
 /// Builds the plain text 404 for unknown paths.
 pub(crate) fn plain_not_found() -> Response<ResponseBody> {
     response(404, "text/plain; charset=utf-8", ResponseBody::full("404 page not found\n"))
-}
-
-/// Adds `Warning: 299 - "…"` headers (RFC 7234, section 5.5) up to the size limit.
-fn add_warnings(headers: &mut HeaderMap, warnings: Warnings) {
-    let mut remaining = crate::registry::MAX_WARNING_BYTES;
-    for warning in warnings {
-        let mut quoted = String::from("299 - \"");
-        for character in warning.chars().filter(|character| !character.is_control()) {
-            if matches!(character, '"' | '\\') {
-                quoted.push('\\');
-            }
-            quoted.push(character);
-        }
-        quoted.push('"');
-        let Some(rest) = remaining.checked_sub(quoted.len()) else { return };
-        remaining = rest;
-        if let Ok(value) = HeaderValue::from_bytes(quoted.as_bytes()) {
-            headers.append(header::WARNING, value);
-        }
-    }
 }
 
 /// Returns whether the client accepts gzip.

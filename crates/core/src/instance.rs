@@ -60,7 +60,7 @@ impl Instance {
     }
 
     /// Returns whether something that happened at `time` can come from a backup.
-    pub(crate) fn predates_restore(&self, time: Timestamp) -> bool {
+    pub fn predates_restore(&self, time: Timestamp) -> bool {
         self.restored_at.is_some_and(|restored_at| time <= restored_at)
     }
 

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use allotment_api::reasons::AccessReason;
 use allotment_apiserver::auth::Suspension;
 use allotment_apiserver::status::ApiError;
 use allotment_controllers::instance::read_instance;
@@ -61,5 +62,5 @@ impl Suspension for RestoredAccess {
 
 /// The code is not 401, on which clients discard their credentials and hide the message.
 pub(crate) fn suspended() -> ApiError {
-    ApiError::new(403, "Forbidden", ACCESS_SUSPENDED)
+    ApiError::new(403, AccessReason::AccessSuspended.as_str(), ACCESS_SUSPENDED)
 }

@@ -19,6 +19,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 use zeroize::Zeroizing;
 
+use super::clusters::share::announce_revocation;
 use crate::cli::Access;
 use crate::output;
 
@@ -71,6 +72,9 @@ pub(crate) async fn run(target: &Target, arguments: Access) -> Outcome {
 }
 
 async fn replace(scope: &Scope, name: &str) -> Outcome {
+    let replaced = scope.get::<AccessRequest>(name).await?;
+    announce_revocation(scope, replaced.as_slice(), false).await?;
+
     replace_access(scope, name).await?;
     let successor = wait_for_decision(&scope.platform, &scope.namespace, name, scope.deadline()).await?;
     if let Some(denied) = successor.status.as_ref().filter(|status| status.status == Some(Verdict::Denied)) {

@@ -54,6 +54,7 @@ pub(crate) async fn run(target: &Target, arguments: Credential) -> Outcome {
     let requests = Api::<AccessRequest>::namespaced(platform.client.clone(), &namespace);
     let request = requests.get(name).await;
     let request = request.map_err(|error| match &error {
+        _ if errors::is_suspended(&error) => anyhow!(errors::explain(&error)),
         kube::Error::Api(status) if inline.is_some() && matches!(status.code, 401 | 403 | 404) => {
             anyhow!("the shared access {namespace}/{name} was revoked; ask the cluster's owner for a new kubeconfig")
         }

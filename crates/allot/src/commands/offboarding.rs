@@ -62,7 +62,7 @@ pub(super) async fn unblock(target: &Target, arguments: Unblock) -> Outcome {
     };
     blocks::lift(platform, &namespace, &user.name).await?;
     note(&format!("Lifted the block of {user} {place}."));
-    note("Their kubeconfigs can get 401 for two more minutes, until they renew their tokens.");
+    note("The access that the block has ended stays ended. An invited user needs a new invitation.");
     Ok(())
 }
 

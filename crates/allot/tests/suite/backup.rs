@@ -173,6 +173,12 @@ async fn restore_lists_and_invalidates_returning_access() {
     let piped = piped.current_dir(env.path()).env("HOME", env.path()).output().expect("sh runs");
     assert!(piped.status.success() && !env.data().exists(), "{piped:?}");
 
+    check(&env, "restore saved --data-dir data", 0, "All access is suspended");
+    let server = Server::start(&env).await;
+    shared_plugin(1, "all access is suspended");
+    server.interrupt().await;
+    std::fs::remove_dir_all(env.data()).expect("the directory exists");
+
     let listed = check(&env, "restore saved --data-dir data --keep-access", 0, "as soon as the server starts");
     assert!(listed.contains("default/dev.alice") && listed.contains("allot-share-"), "{listed}");
     let server = Server::start(&env).await;

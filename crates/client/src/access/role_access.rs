@@ -9,6 +9,7 @@ use allotment_api::requests::AccessSubject;
 use allotment_api::requests::{
     AccessRequest, AccessRequestSpec, AccessType, ClusterRequest, ClusterRequestGrant, ObjectRef, Purpose,
 };
+use allotment_controllers::instance::read_instance;
 use allotment_pki::{Kubeconfig, KubeconfigUser};
 use allotment_system::daemon::Daemon;
 use allotment_system::duration;
@@ -29,6 +30,7 @@ use crate::calls::dry_run::DryRun;
 use crate::calls::errors;
 use crate::calls::scope::Scope;
 use crate::clusters::request_status;
+use crate::login::Login;
 
 /// AccessRequest annotation: the value of `--ttl`, a slash, and the `spec.ttl` that implements it.
 const REQUESTED_TTL: &str = "allotment.dev/requested-ttl";
@@ -143,6 +145,9 @@ impl RoleAccess<'_> {
                     scope.namespace, self.name, status.reason, status.message
                 );
                 return Err(Failure::new(Code::Denied, message));
+            }
+            if previous.is_some() {
+                check_not_suspended(scope, &access).await?;
             }
             if self.subject.is_some() {
                 return Ok(Granted { access, grant, secret: None, previous });
@@ -315,6 +320,27 @@ impl RoleAccess<'_> {
             .map(drop)
             .map_err(unchanged)
     }
+}
+
+/// Fails for access from the backup of a restored platform, whose credentials do not work although it is granted.
+async fn check_not_suspended(scope: &Scope, access: &AccessRequest) -> anyhow::Result<()> {
+    // The platform itself refuses a login meanwhile.
+    if Login::of(&scope.platform).is_some() {
+        return Ok(());
+    }
+    // Only an administrator can read the instance.
+    let Ok(instance) = read_instance(&scope.platform.client).await else { return Ok(()) };
+
+    let is_restored = access.creation_timestamp().is_some_and(|created| instance.predates_restore(created.0));
+    if instance.is_access_suspended && is_restored {
+        bail!(
+            "AccessRequest {}/{} comes from a backup, and is suspended until you run `allot confirm-access`; to use \
+             the cluster before that, share it under a new name",
+            scope.namespace,
+            access.name_any()
+        );
+    }
+    Ok(())
 }
 
 /// Returns whether the Secret predates a move of the local platform that serves the cluster.

@@ -1,5 +1,6 @@
 //! Turns client errors into readable messages.
 
+use allotment_api::reasons::AccessReason;
 use allotment_framework::client::RequestError;
 use allotment_framework::error_chain;
 
@@ -43,6 +44,11 @@ pub fn explain(error: &kube::Error) -> String {
         },
         other => error_chain(other),
     }
+}
+
+/// Returns whether a restored platform has refused a credential that it may accept again.
+pub fn is_suspended(error: &kube::Error) -> bool {
+    matches!(error, kube::Error::Api(status) if status.reason == AccessReason::AccessSuspended.as_str())
 }
 
 /// Explains an error about `subject`, such as `ClusterRequest team/dev`, and names the object only once.

@@ -153,7 +153,7 @@ async fn check_can_renew(scope: &Scope, name: &str) -> anyhow::Result<()> {
 }
 
 /// Lists the webhooks and token Secrets that stop with these AccessRequests.
-pub(super) async fn announce_revocation(scope: &Scope, revoked: &[AccessRequest], is_dry_run: bool) -> Outcome {
+pub(crate) async fn announce_revocation(scope: &Scope, revoked: &[AccessRequest], is_dry_run: bool) -> Outcome {
     let mut stops = Vec::new();
     for access in revoked {
         let preview = revocation::preview(scope, access).await?;

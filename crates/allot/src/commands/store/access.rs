@@ -1,6 +1,6 @@
 //! The list of the access that a restore brings back, from a backup or from the restored platform.
 
-use allotment_api::names::{ACCESS_NAMESPACE, GROUP, LIVE_IN_NAME};
+use allotment_api::names::{ACCESS_NAMESPACE, GROUP, HOLDER_LEFT, LIVE_IN_NAME};
 use allotment_api::tenancy::names::LOGIN_NAMESPACE;
 use allotment_fields::Fields;
 use allotment_machinery::json;
@@ -57,8 +57,12 @@ impl ReturningAccess {
         }
     }
 
-    /// Adds an AccessRequest, also one that is not granted yet, because it can be later.
+    /// Adds an AccessRequest, also one that is not granted now, unless it never can be again.
     pub(super) fn add_request(&mut self, request: &impl Fields) {
+        if request.entry("metadata.annotations", HOLDER_LEFT).is_some() {
+            return;
+        }
+
         let requester = request.text("spec.requestedBy.username");
         self.entries.push(AccessEntry {
             cluster: request.entry("metadata.annotations", LIVE_IN_NAME).map(str::to_owned),

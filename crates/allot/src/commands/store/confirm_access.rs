@@ -9,43 +9,47 @@ use allotment_client::calls::listing::{self, ListError, NotServed};
 use allotment_client::calls::scope::{Object, Scope};
 use allotment_client::connection::{self, PlatformClient, Target};
 use allotment_client::teams::members::Team;
-use allotment_client::teams::offboarding::Plan;
 use allotment_controllers::instance::{confirm_access, read_instance};
 use allotment_machinery::printable::sanitize;
 use allotment_store::Tenant;
 use allotment_system::exit::{Code, Failure, Outcome};
-use anyhow::{anyhow, bail};
+use anyhow::anyhow;
 use k8s_openapi::api::core::v1::ServiceAccount;
 use serde_json::json;
 
 use super::access::{AccessEntry, EntryKind, ReturningAccess};
-use crate::cli::ConfirmAccess;
+use crate::cli::{ConfirmAccess, RemovalArgs};
+use crate::commands::clusters::share::announce_revocation;
+use crate::commands::offboarding;
 use crate::output::{self, note};
 
 pub(crate) async fn run(target: &Target, arguments: ConfirmAccess) -> Outcome {
     let platform = connection::discover_strictly(target).await?.connect().await?;
     let instance = read_instance(&platform.client).await.map_err(cannot_confirm)?;
-    if !instance.is_access_suspended && arguments.strike.is_empty() {
-        note(&format!("The platform at {} has no suspended access.", platform.server));
+    if !instance.is_access_suspended {
+        let message = format!("The platform at {} has no suspended access.", platform.server);
+        // The caller may have meant the restored copy of this platform.
+        if !arguments.strike.is_empty() {
+            return Err(anyhow!("{message} Nothing was struck; select the restored platform with --kubeconfig").into());
+        }
+        note(&message);
         return Ok(());
     }
 
     let mut access = list_access(&platform).await?;
     let struck = take_entries(&mut access, &arguments.strike)?;
     if arguments.dry_run {
-        note("Nothing was changed. After the confirmation, this access works:");
+        note("Nothing was changed. This access would be confirmed, unless it ends with a struck member or policy:");
         return output::data(&access.table());
     }
 
     let scope = Scope::new(platform.clone(), None, arguments.timeout);
     for entry in &struck {
-        strike(&scope.with_namespace(&entry.namespace), entry)
-            .await
-            .map_err(|error| error.context("nothing was confirmed"))?;
+        strike(&scope.with_namespace(&entry.namespace), entry).await.inspect_err(|_| {
+            note("Nothing was confirmed. Repeat the command without the entries that are no longer listed.");
+        })?;
     }
-    if instance.is_access_suspended {
-        confirm_access(&platform.client).await.map_err(cannot_confirm)?;
-    }
+    confirm_access(&platform.client).await.map_err(cannot_confirm)?;
 
     // A struck entry can take others with it.
     let access = list_access(&platform).await?;
@@ -94,7 +98,7 @@ fn take_entries(access: &mut ReturningAccess, ids: &[String]) -> Result<Vec<Acce
     if let Some(unknown) = ids.iter().find(|id| !access.entries.iter().any(|entry| entry.has_id(id))) {
         let message = format!(
             "--strike: the list has no entry {}, and nothing was confirmed; write KIND/NAME as in the first two columns \
-             of `allot confirm-access --dry-run`",
+             of `allot confirm-access --dry-run`. Delete a ServiceAccount inside a cluster with kubectl",
             sanitize(unknown)
         );
         return Err(Failure::new(Code::Usage, message));
@@ -104,36 +108,44 @@ fn take_entries(access: &mut ReturningAccess, ids: &[String]) -> Result<Vec<Acce
 }
 
 /// Ends an entry, and waits until its access has ended.
-async fn strike(scope: &Scope, entry: &AccessEntry) -> anyhow::Result<()> {
+async fn strike(scope: &Scope, entry: &AccessEntry) -> Outcome {
     match entry.kind {
-        EntryKind::AccessRequest => strike_request(scope, &entry.name).await,
-        EntryKind::AccessPolicy => delete::<AccessPolicy>(scope, &entry.name).await.map(drop),
-        EntryKind::Member => strike_member(&scope.platform, &entry.namespace, &entry.name).await,
-        EntryKind::ServiceAccount => delete::<ServiceAccount>(scope, &entry.name).await.map(drop),
+        EntryKind::AccessRequest => {
+            if let Some(request) = scope.get::<AccessRequest>(&entry.name).await? {
+                announce_revocation(scope, std::slice::from_ref(&request), false).await?;
+                delete::<AccessRequest>(scope, &entry.name).await?;
+                revocation::confirm(scope, &request).await?;
+            }
+        }
+        EntryKind::AccessPolicy => delete::<AccessPolicy>(scope, &entry.name).await?,
+        EntryKind::Member => remove_member(&scope.platform, &entry.namespace, &entry.name).await?,
+        EntryKind::ServiceAccount => delete::<ServiceAccount>(scope, &entry.name).await?,
     }
+    Ok(())
 }
 
-/// Returns the object, unless an earlier entry has taken it along.
-async fn delete<K: Object>(scope: &Scope, name: &str) -> anyhow::Result<Option<K>> {
-    let Some(object) = scope.get::<K>(name).await? else { return Ok(None) };
-    scope.delete(&object).await?;
-    Ok(Some(object))
+/// Deletes an object, unless an earlier entry has taken it along.
+async fn delete<K: Object>(scope: &Scope, name: &str) -> anyhow::Result<()> {
+    if let Some(object) = scope.get::<K>(name).await? {
+        scope.delete(&object).await?;
+        note(&format!("Deleted {} {}/{name}.", K::kind(&()), scope.namespace));
+    }
+    Ok(())
 }
 
-async fn strike_request(scope: &Scope, name: &str) -> anyhow::Result<()> {
-    let Some(request) = delete::<AccessRequest>(scope, name).await? else { return Ok(()) };
-    revocation::confirm(scope, &request).await
-}
-
-async fn strike_member(platform: &PlatformClient, team: &str, name: &str) -> anyhow::Result<()> {
+async fn remove_member(platform: &PlatformClient, team: &str, name: &str) -> Outcome {
     let project = Team { platform, name: team }.get().await?;
     for member in project.spec.members.iter().filter(|member| member.subject.name == name) {
         let kind = match member.subject.kind.as_str() {
             "User" => SubjectKind::User,
             "Group" => SubjectKind::Group,
-            other => bail!("member {name} of team {team} is a {other}; remove it with `kubectl edit project {team}`"),
+            other => {
+                let fix = format!("remove it with `kubectl edit project {team}`");
+                return Err(anyhow!("member {} of team {team} is a {other}; {fix}", sanitize(name)).into());
+            }
         };
-        Plan::for_team(platform, team, &AccessSubject::new(kind, name)).await?.apply().await?;
+        let removal = RemovalArgs { dry_run: false, cascade: false };
+        offboarding::remove(platform, team, &AccessSubject::new(kind, name), removal).await?;
     }
     Ok(())
 }

@@ -80,6 +80,8 @@ async fn restored_access_is_suspended_until_it_is_confirmed_or_struck() {
     fixture.person("jane").sees("create cluster other", ADVICE).await;
     check(&fixture.env, "doctor", 1, "allot confirm-access");
 
+    check(&fixture.env, "share cluster dev -n garden-shop --with bob --static", 1, "comes from a backup");
+
     // The administrator can look into a cluster meanwhile.
     leave_the_second_of_the_restore(&fixture.env).await;
     let line = "share cluster dev -n garden-shop --with auditor --static --write-kubeconfig -";
@@ -94,7 +96,12 @@ async fn restored_access_is_suspended_until_it_is_confirmed_or_struck() {
     let fixture = fixture.crash().await;
     assert_suspended(&credentials).await;
 
-    fixture.operate(&format!("confirm-access {STRIKES}"), "garden-shop/dev.bob");
+    // The struck member could read the tokens of the team, which the administrator must hear of first.
+    check(&fixture.env, &format!("confirm-access {STRIKES}"), 3, "Nothing was confirmed");
+    assert_suspended(&[&bob]).await;
+
+    let listed = fixture.operate("confirm-access", "Confirmed");
+    assert!(listed.contains("garden-shop/dev.bob") && !listed.contains("omar"), "{listed}");
     let mut codes = Vec::new();
     for credential in credentials {
         codes.push(read_once_served(credential).await);
@@ -102,4 +109,5 @@ async fn restored_access_is_suspended_until_it_is_confirmed_or_struck() {
     assert_eq!(codes, [401, 401, 200, 200, 200, 200]);
     assert_eq!(read_once_served(&fixture.person("jane").cluster("other").await).await, 200);
     fixture.operate("confirm-access", "has no suspended access");
+    check(&fixture.env, "confirm-access --strike AccessRequest/garden-shop/dev.bob", 1, "Nothing was struck");
 }
