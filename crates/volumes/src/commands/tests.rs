@@ -124,9 +124,18 @@ async fn owners_matter_unless_the_storage_forces_one() {
     };
     let contents = Containers::create();
     contents.0.shell("source", "echo text > file; chown 70:71 file").await;
-    contents.0.set_mounts("forcing", &forcing);
-    copy(&contents, "forcing", NO_LIMIT).await.unwrap();
-    contents.0.shell("forcing", "grep text file").await;
+
+    // bindfs ignores the times that `tar` sets, so they match only in a copy that ends in the second of its source.
+    let mut attempts = 0;
+    let pod = eventually(async || {
+        attempts += 1;
+        let pod = format!("forcing-{attempts}");
+        contents.0.set_mounts(&pod, &forcing);
+        contents.0.shell("source", "touch . file").await;
+        copy(&contents, &pod, NO_LIMIT).await.map(|_| pod)
+    })
+    .await;
+    contents.0.shell(&pod, "grep text file").await;
 
     // A source without extended attributes makes `tar` warn of each file.
     contents.0.set_mounts("source", &bindfs("--xattr-none").unwrap());
