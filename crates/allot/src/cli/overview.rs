@@ -34,14 +34,17 @@ const COMMON_GROUPS: [Group; 5] = [
     Group { heading: "Lifecycle", commands: "extend upgrade sleep wake move undelete export" },
     Group { heading: "Teams", commands: "login logout whoami invite team block unblock quota" },
     Group { heading: "Setup", commands: "demo doctor uninstall completion version help" },
-    Group { heading: "Platform", commands: "up down status logs top tree simulate backup restore confirm-access" },
+    Group { heading: "Platform", commands: "up down status logs top tree simulate backup restore" },
 ];
 
 /// The groups that only `allot help all` lists.
 const OTHER_GROUPS: [Group; 4] = [
     Group { heading: "Compute", commands: "host host-name node controlplane certs assets channels" },
     Group { heading: "Gardener", commands: "shoot placement catalog" },
-    Group { heading: "Advanced", commands: "release envtest controllers bootstrap store take-over orphan" },
+    Group {
+        heading: "Advanced",
+        commands: "release envtest controllers bootstrap store take-over confirm-access orphan",
+    },
     Group { heading: "Low-level", commands: "request access crds apiserver controller-manager" },
 ];
 
