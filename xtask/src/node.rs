@@ -33,8 +33,8 @@ pub(crate) fn exec(mut sandbox: Command, command: &[OsString]) -> Result<()> {
 /// Runs ShellCheck on the scripts of the node and of the build.
 pub(crate) fn lint_scripts() -> Result<()> {
     let patterns = ["*.sh", "machine/systemctl"].map(|pattern| format!("{SCRIPTS}/{pattern}"));
-    let scripts =
-        output(Command::new("git").current_dir(root()).arg("ls-files").args(patterns).args([RECORDER, RUSTC_WRAPPER]))?;
+    let others = [RECORDER, RUSTC_WRAPPER, ".ci/dependency-cache"];
+    let scripts = output(Command::new("git").current_dir(root()).arg("ls-files").args(patterns).args(others))?;
     run(Command::new(shellcheck()?).current_dir(root()).args(scripts.lines()))
 }
 
