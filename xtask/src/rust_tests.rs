@@ -267,6 +267,10 @@ pub(crate) fn node_jobs(tests: &[&Test], sharing: Sharing, variable: Option<(&st
         let mut job = Job { weight: Weight::Heavy, ..harness_job(tests, command) };
         job.name.extend(variable.map(|(name, value)| format!(" with {name}={value}")));
         job.inputs.programs = artifacts::programs_of(None);
+        // Two of these hosts at once leave the other jobs too little time for their deadlines.
+        if tests[0].add_ons() == Some(add_ons::LAPTOP) {
+            job = job.lock(add_ons::LAPTOP);
+        }
         jobs.push(if is_empty { job.timeout_minutes(15) } else { job.timeout_minutes(60).lock("node") });
     }
     Ok(jobs)
