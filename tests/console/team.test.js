@@ -219,6 +219,12 @@ test("a guest finds a cluster that is shared with their group", async () => {
   await see(page, "You do not have access");
   await submit(await openDialog(olga, "Unblock"));
   await see(olga, "No blocked users");
+
+  // The group's access stays ended for him, so he needs a share of his own.
+  await assert.rejects(kubectl(kubeconfig, "get namespaces"));
+  const again = await openDialog(await open("jane", "/requests/garden-shop/dev"), "Share");
+  await again.getByLabel("Colleague").fill("gus@example.com");
+  await submit(again);
   await see(page, "shop.example.com");
 });
 
