@@ -2,6 +2,7 @@
 //! (docs/adr/access.md#ending-a-persons-access).
 
 mod confirmation;
+mod execution;
 mod holdings;
 mod leftovers;
 mod replacement;
@@ -15,27 +16,22 @@ use allotment_api::requests::{AccessRequest, AccessSubject, SubjectKind, UserBlo
 use allotment_api::tenancy::Project;
 use allotment_api::tenancy::names::team_of_invited;
 use allotment_machinery::printable::sanitize;
-use allotment_system::terminal::note;
 use anyhow::{anyhow, ensure};
 use jiff::Timestamp;
 use kube::ResourceExt as _;
 
-use self::confirmation::Confirmation;
 pub(crate) use self::confirmation::confirm_demotion;
 use self::holdings::Holdings;
 use self::leftovers::Fate;
 pub use self::leftovers::Leftover;
 pub use self::replacement::replace_access;
 use crate::access::revocation::{self, Preview};
-use crate::access::{credentials, sign_in};
+use crate::access::sign_in;
 use crate::calls::errors;
 use crate::calls::scope::Scope;
 use crate::connection::PlatformClient;
 use crate::teams::blocks;
 use crate::teams::members::{Team, complete_name, longer_names, roles_of};
-
-/// The time in which the platform grants the replacement of an AccessRequest.
-const GRANT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The effects of a removal. After [`Plan::apply`], the lists say what has happened.
 pub struct Plan {
@@ -162,22 +158,6 @@ impl Plan {
         Ok(())
     }
 
-    /// Removes the member, blocks the user, ends the tokens that they have requested, and waits until the clusters
-    /// have followed. It fails only if the removal itself does; [`Plan::completion`] tells the rest.
-    pub async fn apply(&mut self) -> anyhow::Result<()> {
-        match &self.block {
-            Some(block) if block.namespace().as_deref() == Some(SYSTEM_NAMESPACE) => {
-                self.block_everywhere(block).await?
-            }
-            _ => self.remove_from_teams().await?,
-        }
-
-        // The subject must lose the team's Secrets before those get new tokens.
-        self.confirm_removal().await;
-        self.end_requested().await;
-        Ok(())
-    }
-
     /// Returns the result of an applied plan.
     pub fn completion(&self) -> Completion {
         if !self.unconfirmed.is_empty() {
@@ -187,108 +167,6 @@ impl Plan {
             return Completion::Ended;
         }
         Completion::Partial
-    }
-
-    /// Blocks first, because the block must hold even if a team cannot lose its only owner.
-    async fn block_everywhere(&self, block: &UserBlock) -> anyhow::Result<()> {
-        blocks::ensure(&self.platform, block).await?;
-        for name in &self.teams {
-            let team = Team { platform: &self.platform, name };
-            if let Err(error) = team.remove(&self.subject).await {
-                let cause = errors::describe(&error);
-                note(&format!("warning: team {name} still lists them: {cause}"));
-            }
-        }
-        Ok(())
-    }
-
-    /// Blocks last, because a team must not block its only owner, whose removal fails.
-    async fn remove_from_teams(&self) -> anyhow::Result<()> {
-        for name in &self.teams {
-            Team { platform: &self.platform, name }.remove(&self.subject).await?;
-        }
-        if let Some(block) = &self.block {
-            blocks::ensure(&self.platform, block).await?;
-        }
-        Ok(())
-    }
-
-    async fn confirm_removal(&mut self) {
-        let confirmation = Confirmation::start(&self.platform, self.includes_caller);
-        for team in &self.teams {
-            if let Err(error) = confirmation.roles(team).await {
-                self.unconfirmed.push(errors::describe(&error));
-            }
-        }
-        for Ending { request, description } in &self.ending {
-            if let Err(error) = confirmation.denial(request).await {
-                self.ends.retain(|line| Some(line) != description.as_ref());
-                self.unconfirmed.push(errors::describe(&error));
-            }
-        }
-
-        if self.group_uses.is_empty() {
-            return;
-        }
-        let exclusion = match &self.block {
-            Some(block) => confirmation.exclusion(block).await,
-            None => return self.ends.retain(|line| !self.group_uses.contains(line)),
-        };
-        if let Err(error) = exclusion {
-            self.ends.retain(|line| !self.group_uses.contains(line));
-            self.unconfirmed.push(errors::describe(&error));
-        }
-    }
-
-    /// Replaces or deletes what the subject has set up. One failure must not keep the other tokens alive.
-    async fn end_requested(&mut self) {
-        let mut changed = Vec::new();
-        for mut leftover in std::mem::take(&mut self.requested) {
-            let result = match leftover.fate {
-                Fate::Replaced => leftover.replace(&self.platform, &self.subject).await,
-                Fate::Deleted => leftover.delete(&self.platform).await,
-                Fate::ReplacedEarlier | Fate::Remains | Fate::ForReview => Ok(()),
-            };
-            let Err(error) = result else {
-                changed.push(leftover);
-                continue;
-            };
-            self.withdraw(&leftover);
-            self.warnings.push(errors::describe(&error));
-            leftover.fate = Fate::Remains;
-            self.leftovers.push(leftover);
-        }
-
-        let confirmation = Confirmation::start(&self.platform, self.includes_caller);
-        for leftover in &changed {
-            let Some(access) = leftover.access() else { continue };
-            match confirmation.arrival(access).await {
-                Ok(()) if leftover.fate == Fate::Replaced => self.wait_for_successor(access).await,
-                Ok(()) => {}
-                Err(error) => {
-                    self.withdraw(leftover);
-                    self.unconfirmed.push(errors::describe(&error));
-                }
-            }
-        }
-    }
-
-    /// Takes back the claim that a leftover has ended.
-    fn withdraw(&mut self, leftover: &Leftover) {
-        let description = leftover.describe();
-        self.ends.retain(|line| *line != description);
-        self.replaces.retain(|line| *line != description);
-    }
-
-    /// Warns unless the Secret of a replaced request has a new token.
-    async fn wait_for_successor(&mut self, access: &AccessRequest) {
-        let namespace = access.namespace().unwrap_or_default();
-        let name = access.name_any();
-        let decision = credentials::wait_for_decision(&self.platform, &namespace, &name, GRANT_TIMEOUT).await;
-        if !decision.is_ok_and(|successor| is_granted(&successor)) {
-            let hint = format!("run `allot explain access {name} -n {namespace}`");
-            self.warnings.push(format!("the new AccessRequest {namespace}/{name} is not granted; {hint}"));
-        }
     }
 
     /// A block of the subject would be in `namespace`.
