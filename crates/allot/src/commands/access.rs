@@ -1,20 +1,23 @@
-//! `allot access`: prints a kubeconfig for an AccessRequest.
+//! `allot access`, which prints a kubeconfig for an AccessRequest, and `allot delete access`.
 //!
 //! By default the kubeconfig uses an exec plugin, so it survives token renewal. `--static` prints the one in the
 //! Secret.
+
+use std::time::Duration;
 
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::{AccessRequest, ClusterRequest};
 use allotment_client::access::credentials::{
     cluster_kubeconfig, fetch_secret, is_oidc, issued_kubeconfig, plugin, wait_for_decision,
 };
-use allotment_client::access::merge;
+use allotment_client::access::{merge, sharing};
 use allotment_client::calls::errors;
 use allotment_client::calls::scope::Scope;
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::teams::offboarding::replace_access;
 use allotment_system::exit::{Code, Failure, Outcome};
-use anyhow::anyhow;
+use anyhow::{Context as _, anyhow};
+use futures::future::join_all;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 use zeroize::Zeroizing;
@@ -22,6 +25,9 @@ use zeroize::Zeroizing;
 use super::clusters::share::announce_revocation;
 use crate::cli::Access;
 use crate::output;
+
+/// The time in which an AccessRequest is revoked. The platform waits a minute for an external provider.
+const REVOCATION_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Prints or merges the kubeconfig.
 pub(crate) async fn run(target: &Target, arguments: Access) -> Outcome {
@@ -69,6 +75,32 @@ pub(crate) async fn run(target: &Target, arguments: Access) -> Outcome {
         return merge::run(&entry, arguments.yes);
     }
     output::credential(&text)
+}
+
+/// Deletes AccessRequests, and fails unless their access has ended in the clusters.
+pub(super) async fn delete(platform: PlatformClient, namespace: Option<&str>, names: &[String]) -> Outcome {
+    let scope = Scope::new(platform, namespace, REVOCATION_TIMEOUT);
+    let namespace = &scope.namespace;
+    let mut revoked = Vec::new();
+    for name in names {
+        let access = scope.get::<AccessRequest>(name).await?.with_context(|| {
+            let fix = format!("run `allot get access -n {namespace}` for the names");
+            format!("access {name} does not exist in namespace {namespace}; {fix}")
+        })?;
+        revoked.push(access);
+    }
+    announce_revocation(&scope, &revoked, false).await?;
+
+    // One revocation that does not arrive must not keep the others from starting.
+    let results = join_all(revoked.iter().map(|access| sharing::revoke(&scope, access))).await;
+    let mut failures = Vec::new();
+    for (name, result) in names.iter().zip(results) {
+        match result {
+            Ok(()) => output::note(&format!("Deleted access {name}.")),
+            Err(error) => failures.push(errors::describe(&error)),
+        }
+    }
+    if failures.is_empty() { Ok(()) } else { Err(Failure::new(Code::Failed, failures.join("\n"))) }
 }
 
 async fn replace(scope: &Scope, name: &str) -> Outcome {

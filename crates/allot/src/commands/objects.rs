@@ -42,6 +42,10 @@ pub(super) async fn explain(target: &Target, command: ByNoun<ExplainObject>) -> 
 pub(super) async fn delete(target: &Target, command: ByNoun<DeleteObjects>) -> Outcome {
     let ByNoun { noun, namespace, arguments } = command;
     let platform = connection::discover_strictly(target).await?.connect().await?;
+    if noun.singular == "access" {
+        return super::access::delete(platform, namespace.as_deref(), &arguments.names).await;
+    }
+
     let flag = namespace.as_ref().map(|name| format!(" -n {name}")).unwrap_or_default();
     for name in &arguments.names {
         // This command names one Shoot, so it is the confirmation that Gardener asks for.
