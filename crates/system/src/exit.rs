@@ -16,7 +16,7 @@ Exit codes:
     2  `create`, `share`, `request --wait`, `access --wait`, `shoot migrate`, `bootstrap`: the request was denied.
        `catalog lint`, `catalog diff --exit-code`: the check could not run.
        `release lint`, `release diff`: the check could not run.
-    3  `team remove`, `block`: the person is removed, but can still use what the command has listed.
+    3  `team remove`, `team add`, `block`: the person is removed or demoted, but can still use what the command has listed.
    64  Usage error (the checks above use 2).
   130  Interrupted by Ctrl-C before finishing.
 
@@ -43,7 +43,7 @@ pub enum Code {
     Failed = 1,
     /// A request was denied, or a check could not run.
     Denied = 2,
-    /// A removed person can still use something that the platform cannot end.
+    /// A removed or demoted person can still use something that the platform cannot end.
     AccessRemains = 3,
     /// Another process has locked the data directory.
     DataDirInUse = 10,

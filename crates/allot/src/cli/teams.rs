@@ -59,6 +59,9 @@ pub(crate) struct Logout {
     /// Do not ask before ending an invited user's login
     #[arg(short, long)]
     pub(crate) yes: bool,
+    /// Delete the login's files even if it cannot be revoked. A copy of them then keeps working
+    #[arg(long)]
+    pub(crate) force: bool,
 }
 
 /// Arguments of `allot whoami`.
@@ -208,7 +211,7 @@ pub(crate) struct Unblock {
     pub(crate) team: Option<String>,
 }
 
-#[derive(Clone, Copy, Debug, Args)]
+#[derive(Clone, Copy, Debug, Default, Args)]
 pub(crate) struct RemovalArgs {
     /// List what would end and what would keep working, and change nothing
     #[arg(long)]
@@ -217,6 +220,9 @@ pub(crate) struct RemovalArgs {
     /// ServiceAccount members
     #[arg(long)]
     pub(crate) cascade: bool,
+    /// Block a user of whom there is no record, although a known user has a similar name
+    #[arg(long)]
+    pub(crate) allow_unknown: bool,
 }
 
 #[derive(Clone, Debug, Args)]

@@ -8,11 +8,11 @@ use allotment_api::tenancy::TeamQuota;
 use allotment_api::tenancy::login::LoginInfo;
 use allotment_api::tenancy::names::team_of_invited;
 use allotment_client::access::sign_in::login_info;
-use allotment_client::calls::errors;
 use allotment_client::clusters::offers;
 use allotment_client::connection::{self, PlatformClient, Target};
 use allotment_client::login::login_command;
 use allotment_client::teams::members::{Invited, Team};
+use allotment_client::teams::offboarding::Demotion;
 use allotment_client::teams::{blocks, team_list};
 use allotment_core::lifetimes;
 use allotment_machinery::printable::sanitize;
@@ -72,10 +72,21 @@ pub(super) async fn run(target: &Target, command: TeamCommand) -> Outcome {
     match command {
         TeamCommand::Add { member, role, opening } => {
             let subject = member.subject.subject().context("pass --user or --group")?;
+            let team = Team { platform, name: &member.team };
+            let demotion = match &role {
+                Some(role) => Demotion::plan(&team, &subject, role).await?,
+                None => None,
+            };
+
             let opening = opening.announce(platform).await?;
-            add(&Team { platform, name: &member.team }, &subject, role.as_deref()).await?;
+            if let Some(demotion) = &demotion {
+                offboarding::announce_stops(demotion.stops());
+            }
+            add(&team, &subject, role.as_deref()).await?;
             opening.finish(platform).await;
-            Ok(())
+
+            let Some(demotion) = demotion else { return Ok(()) };
+            offboarding::finish_demotion(demotion).await
         }
         TeamCommand::Remove { member, removal } => {
             let subject = member.subject.subject().context("pass --user or --group")?;
@@ -103,7 +114,6 @@ pub(super) async fn run(target: &Target, command: TeamCommand) -> Outcome {
 async fn add(team: &Team<'_>, subject: &AccessSubject, role: Option<&str>) -> Outcome {
     let Team { platform, name } = *team;
     let change = team.add(subject, role).await?;
-    change.confirm(platform).await?;
     let subject = &change.subject;
     if change.was_blocked {
         note(&format!("Lifted the block of {subject} in team {name}."));
@@ -120,13 +130,6 @@ async fn add(team: &Team<'_>, subject: &AccessSubject, role: Option<&str>) -> Ou
     }
     for warning in change.warnings() {
         note(&format!("warning: {warning}"));
-    }
-    if change.is_demotion() {
-        match change.leftovers(platform).await {
-            Ok(leftovers) => offboarding::print_leftovers(&leftovers)?,
-            Err(error) => note(&format!("warning: {}", errors::describe(&error))),
-        }
-        note(offboarding::IN_CLUSTERS);
     }
     if is_new_role {
         return Ok(());

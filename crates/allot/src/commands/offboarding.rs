@@ -1,4 +1,4 @@
-//! `allot team remove`, `allot block` and `allot unblock`.
+//! `allot team remove`, `allot block` and `allot unblock`, and the report of a demotion.
 
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::requests::{AccessSubject, SubjectKind};
@@ -6,7 +6,7 @@ use allotment_client::calls::errors;
 use allotment_client::connection::{self, PlatformClient, Target};
 use allotment_client::teams::blocks;
 use allotment_client::teams::members::{Team, complete_name};
-use allotment_client::teams::offboarding::{Completion, Leftover, Plan};
+use allotment_client::teams::offboarding::{Completion, Demotion, Leftover, Plan};
 use allotment_machinery::printable::sanitize;
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::shell::quote;
@@ -16,8 +16,11 @@ use crate::cli::{Block, RemovalArgs, Unblock};
 use crate::output::{self, note};
 
 /// The platform cannot tell which objects in a cluster a person has read or written.
-pub(super) const IN_CLUSTERS: &str =
+const IN_CLUSTERS: &str =
     "In the clusters, also replace the Secrets that they could read, and review the role bindings and Pods.";
+
+const UNKNOWN_USER: &str = "There is no record of this user, so the block ends no existing access. It applies only to \
+                            exactly this name, as `allot whoami` shows it to them.";
 
 /// The heading of the webhooks and token Secrets that a revocation is about to stop.
 pub(super) const STOPS: &str = "This stops with the access:";
@@ -29,10 +32,15 @@ pub(super) async fn remove(
     removal: RemovalArgs,
 ) -> Outcome {
     let plan = Plan::for_team(platform, team, subject).await?;
-    let mut summary = format!("Removed {} from team {team}.", plan.subject);
-    if plan.blocks() {
-        summary += &format!(" They stay blocked until you run `allot unblock {} --team {team}`.", argument(&plan));
-    }
+    let subject = &plan.subject;
+    let unblock = format!("`allot unblock {} --team {team}`", argument(&plan));
+    let summary = if !plan.is_known() {
+        format!("Blocked {subject} in team {team} until you run {unblock}.")
+    } else if plan.blocks() {
+        format!("Removed {subject} from team {team}. They stay blocked until you run {unblock}.")
+    } else {
+        format!("Removed {subject} from team {team}.")
+    };
     carry_out(plan, removal, &summary).await
 }
 
@@ -66,8 +74,22 @@ pub(super) async fn unblock(target: &Target, arguments: Unblock) -> Outcome {
     Ok(())
 }
 
+/// Lists the webhooks and token Secrets that are about to stop.
+pub(super) fn announce_stops(stops: &[String]) {
+    if let Some(text) = section(STOPS, stops) {
+        note(&text);
+    }
+}
+
+/// Waits until a lowered role has reached the clusters, and reports the result as that of a removal.
+pub(super) async fn finish_demotion(demotion: Demotion) -> Outcome {
+    let plan = demotion.confirm().await;
+    print_result(&plan)?;
+    conclude(&plan, "has a lower role")
+}
+
 /// Prints the commands that replace what a former admin or member may still use.
-pub(super) fn print_leftovers(leftovers: &[Leftover]) -> Outcome {
+fn print_leftovers(leftovers: &[Leftover]) -> Outcome {
     let (for_review, working): (Vec<&Leftover>, Vec<&Leftover>) = leftovers.iter().partition(|it| it.is_for_review());
     let lists = [
         ("Their access has not fully ended, because these keep working. Each command replaces or ends one:", working),
@@ -85,33 +107,51 @@ pub(super) fn print_leftovers(leftovers: &[Leftover]) -> Outcome {
 }
 
 async fn carry_out(mut plan: Plan, removal: RemovalArgs, summary: &str) -> Outcome {
+    if let Some(question) = plan.suggest_names()
+        && !removal.allow_unknown
+    {
+        let hint = "hint: To block exactly this name, pass --allow-unknown.";
+        return Err(anyhow!("there is no record of {}; {question}\n{hint}", plan.subject).into());
+    }
     if removal.cascade {
         plan.cascade()?;
     }
     if removal.dry_run {
         return print_dry_run(&plan);
     }
-    if let Some(text) = section(STOPS, &plan.stops) {
-        note(&text);
-    }
 
+    announce_stops(&plan.stops);
     plan.apply().await?;
     note(summary);
+    if !plan.is_known() {
+        note(UNKNOWN_USER);
+    }
+    print_result(&plan)?;
+    if !removal.cascade && plan.leftovers.iter().any(Leftover::cascades_later) {
+        note("To delete their AccessRequests and AccessPolicies, run this command again with --cascade.");
+    }
+    conclude(&plan, if plan.is_known() { "is removed" } else { "is blocked" })
+}
+
+fn print_result(plan: &Plan) -> Outcome {
     let replaced = "This has new tokens. Programs that reread its Secret continue, and others need a new kubeconfig:";
     for text in [section("This has ended:", &plan.ends), section(replaced, &plan.replaces)].iter().flatten() {
         note(text);
     }
-    print_warnings(&plan);
-    print_leftovers(&plan.leftovers)?;
-    if !removal.cascade && plan.leftovers.iter().any(Leftover::cascades_later) {
-        note("To delete their AccessRequests and AccessPolicies, run this command again with --cascade.");
+    print_warnings(plan);
+    print_leftovers(&plan.leftovers)
+}
+
+/// Returns the exit code. `state` says what has happened to the subject.
+fn conclude(plan: &Plan, state: &str) -> Outcome {
+    if plan.is_known() {
+        note(IN_CLUSTERS);
     }
-    note(IN_CLUSTERS);
 
     match plan.completion() {
         Completion::Ended => Ok(()),
         Completion::Partial => {
-            let message = format!("{} is removed, but may still use what is listed above", plan.subject);
+            let message = format!("{} {state}, but may still use what is listed above", plan.subject);
             Err(Failure::new(Code::AccessRemains, message))
         }
         Completion::Unconfirmed => {
@@ -129,6 +169,7 @@ fn print_dry_run(plan: &Plan) -> Outcome {
     let sections = [
         Some(format!("Dry run for {}. Nothing has changed.", plan.subject)),
         blocked,
+        (!plan.is_known()).then(|| UNKNOWN_USER.to_owned()),
         section("This would end, with the tokens and streams that they got from it:", &plan.ends),
         section("This would get new tokens in your name, unless --cascade deletes it:", &plan.replaces),
         section("This would stop:", &plan.stops),

@@ -1,4 +1,4 @@
-//! Watches an object until it meets a condition, showing progress on stderr.
+//! Waits until a condition holds, showing progress on stderr.
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -28,6 +28,11 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const TIMEOUT_GRACE: Duration = Duration::from_secs(1);
 /// The time that a command has to connect and make its first requests, however short `--timeout` is.
 pub const STARTUP_TIMEOUT: Duration = Duration::from_secs(4);
+/// The pauses between the checks of [`poll`]. They start short, because the controllers normally need milliseconds.
+const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(10);
+const MAX_CHECK_INTERVAL: Duration = Duration::from_millis(200);
+/// The time for which [`poll`] prints nothing.
+const QUIET_TIMEOUT: Duration = Duration::from_secs(3);
 const UNREACHABLE: &str = "cannot reach the server; retrying";
 
 /// The result of checking an object.
@@ -65,6 +70,29 @@ pub async fn with_timeout<T>(timeout: Duration, command: LocalBoxFuture<'_, Resu
         let timeout = duration::human(timeout);
         Err(anyhow!("timed out after {timeout}; check the platform with `allot status`, or raise --timeout").into())
     })
+}
+
+/// Repeats `check` until it returns [`WaitStatus::Done`]. The error is its last message.
+///
+/// Unlike [`until`], it checks once even after the deadline, and leaves the meaning of a failed read to `check`.
+pub(crate) async fn poll(deadline: Deadline, check: impl AsyncFn() -> WaitStatus) -> anyhow::Result<()> {
+    let started = Instant::now();
+    let mut progress = Progress::start();
+    let mut interval = MIN_CHECK_INTERVAL;
+    while let WaitStatus::Pending(status) = check().await {
+        if deadline.remaining().is_zero() {
+            progress.end();
+            return Err(anyhow!(status));
+        }
+        if started.elapsed() > QUIET_TIMEOUT {
+            progress.set_status(&format!("waiting: {status}"));
+        }
+
+        tokio::time::sleep(interval).await;
+        interval = MAX_CHECK_INTERVAL.min(interval * 2);
+    }
+    progress.end();
+    Ok(())
 }
 
 /// Waits until `check` returns [`WaitStatus::Done`], and returns that version of the object.

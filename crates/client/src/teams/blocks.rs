@@ -1,18 +1,17 @@
 //! Creates, lists and lifts UserBlocks.
 
-use std::collections::BTreeMap;
-
 use allotment_api::requests::{UserBlock, UserBlockSpec};
 use allotment_framework::{is_conflict, is_not_found};
 use allotment_machinery::printable::sanitize;
 use allotment_pki::login::block_name;
-use jiff::Timestamp;
 use kube::api::{DeleteParams, ListParams, PostParams};
 use kube::{Api, ResourceExt as _};
 
 use crate::access::revocation::Preview;
 use crate::calls::dry_run::DryRun;
 use crate::calls::errors;
+use crate::calls::listing::{ListError, PAGE_SIZE};
+use crate::calls::reader::Reader as _;
 use crate::calls::scope::post_params;
 use crate::connection::PlatformClient;
 
@@ -25,17 +24,19 @@ pub(crate) fn render(namespace: &str, user: &str, groups: Vec<String>) -> UserBl
 
 /// Returns the users who are blocked in a namespace.
 pub async fn list(platform: &PlatformClient, namespace: &str) -> kube::Result<Vec<String>> {
-    Ok(creation_times(platform, namespace).await?.into_keys().collect())
+    let blocks = api(platform, namespace).list(&ListParams::default()).await?;
+    let mut users: Vec<String> = blocks.into_iter().map(|block| block.spec.user).collect();
+    users.sort();
+    Ok(users)
 }
 
-/// Returns since when each user is blocked in a namespace.
-pub(crate) async fn creation_times(
-    platform: &PlatformClient,
-    namespace: &str,
-) -> kube::Result<BTreeMap<String, Timestamp>> {
-    let blocks = api(platform, namespace).list(&ListParams::default()).await?;
-    let entry = |block: UserBlock| Some((block.spec.user, block.metadata.creation_timestamp?.0));
-    Ok(blocks.into_iter().filter_map(entry).collect())
+/// Returns the blocks of one namespace or all, or none if the caller may not list them.
+pub(crate) async fn list_visible(platform: &PlatformClient, namespace: Option<&str>) -> anyhow::Result<Vec<UserBlock>> {
+    match platform.list::<UserBlock>(namespace, PAGE_SIZE).await {
+        Ok(blocks) => Ok(blocks),
+        Err(ListError::Forbidden(_)) => Ok(Vec::new()),
+        Err(ListError::Failed(error)) => Err(error),
+    }
 }
 
 /// Deletes a user's block. Returns whether there was one.

@@ -18,7 +18,7 @@ use zeroize::Zeroizing;
 
 use crate::calls::errors;
 use crate::calls::scope::post_params;
-use crate::calls::wait::{self, WaitStatus};
+use crate::calls::wait::{self, Deadline, WaitStatus};
 use crate::connection::PlatformClient;
 use crate::login::Login;
 use crate::teams::blocks;
@@ -109,12 +109,18 @@ impl Team<'_> {
             // A refused change must leave the block. Admission would warn of a block that is about to be lifted.
             let after = self.patch_quietly(&PatchParams::default(), change).await?;
             blocks::lift(self.platform, &namespace_of(&after), &subject.name).await?;
-            self.wait_until_applied(&after).await?;
+            self.confirm_update().await?;
             after
         } else {
             self.update(change).await?
         };
         Ok(RoleChange { subject, before, after, was_blocked })
+    }
+
+    /// Returns the Project as [`Self::add`] would store it, and fails if that would. The subject's name must be exact.
+    pub(crate) async fn preview_role(&self, subject: &AccessSubject, role: &str) -> anyhow::Result<Project> {
+        let change = |spec: &ProjectSpec| self.render_role(spec, subject, Some(role));
+        self.patch_quietly(&PatchParams::default().dry_run(), change).await
     }
 
     /// Adds an invited member. Without a role, a member keeps theirs.
@@ -183,23 +189,30 @@ impl Team<'_> {
     /// Merges a patch into the Project's spec, and waits until its roles and its quota apply.
     pub async fn update(&self, change: impl Fn(&ProjectSpec) -> anyhow::Result<Value>) -> anyhow::Result<Project> {
         let project = self.patch(&PatchParams::default(), change).await?;
-        self.wait_until_applied(&project).await?;
+        self.confirm_update().await?;
         Ok(project)
     }
 
-    async fn wait_until_applied(&self, stored: &Project) -> anyhow::Result<()> {
-        let is_applied = |project: &Project| {
-            let observed = project.status.as_ref().and_then(|status| status.observed_generation);
-            if observed >= stored.metadata.generation {
-                return WaitStatus::Done;
-            }
-            WaitStatus::Pending("waiting for the platform to apply the change".to_owned())
-        };
+    async fn confirm_update(&self) -> anyhow::Result<()> {
+        let waited = self.wait_until_applied(APPLY_TIMEOUT.into(), |_| false).await;
+        waited.with_context(|| {
+            format!("the change to team {} is stored, but may not apply yet; run `allot doctor`", self.name)
+        })
+    }
 
-        let waited = wait::until(self.api(), self.name, APPLY_TIMEOUT, is_applied).await;
-        let context =
-            || format!("the change to team {} is stored, but may not apply yet; run `allot doctor`", self.name);
-        waited.map(drop).map_err(|failure| failure.error.context(context()))
+    /// Waits until the team's role bindings and quota follow its spec, or a read fails with an error that `is_proof`.
+    pub(crate) async fn wait_until_applied(
+        &self,
+        deadline: Deadline,
+        is_proof: impl Fn(&kube::Error) -> bool,
+    ) -> anyhow::Result<()> {
+        let check = async || match self.api().get(self.name).await {
+            Ok(project) if is_applied(&project) => WaitStatus::Done,
+            Ok(_) => WaitStatus::Pending("the controllers have not applied the change".to_owned()),
+            Err(error) if is_proof(&error) => WaitStatus::Done,
+            Err(error) => WaitStatus::Pending(errors::explain(&error)),
+        };
+        wait::poll(deadline, check).await
     }
 
     async fn patch(
@@ -334,6 +347,11 @@ fn with_member(spec: &ProjectSpec, subject: &AccessSubject, role: &str) -> Vec<M
 
     let others = spec.members.iter().filter(|member| !is(&member.subject, subject)).cloned();
     others.chain([Member { subject: subject_of(subject), role: Some(role.to_owned()), roles }]).collect()
+}
+
+/// The controller writes the status after the role bindings.
+fn is_applied(project: &Project) -> bool {
+    project.status.as_ref().is_some_and(|status| status.observed_generation == project.metadata.generation)
 }
 
 fn subject_of(subject: &AccessSubject) -> Subject {

@@ -1,26 +1,31 @@
 //! Ends everything of one person or group, in a team or on the whole platform
 //! (docs/adr/access.md#ending-a-persons-access).
 
+mod bindings;
 mod confirmation;
+mod demotion;
 mod execution;
+mod history;
 mod holdings;
 mod leftovers;
 mod replacement;
+mod similar_names;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::{AccessRequest, AccessSubject, SubjectKind, UserBlock};
-use allotment_api::tenancy::Project;
 use allotment_api::tenancy::names::team_of_invited;
 use allotment_machinery::printable::sanitize;
-use anyhow::{anyhow, ensure};
-use jiff::Timestamp;
+use anyhow::{bail, ensure};
 use kube::ResourceExt as _;
+use kube::api::PatchParams;
 
-pub(crate) use self::confirmation::confirm_demotion;
+use self::bindings::Binding;
+pub use self::demotion::Demotion;
+use self::history::History;
 use self::holdings::Holdings;
 use self::leftovers::Fate;
 pub use self::leftovers::Leftover;
@@ -33,7 +38,7 @@ use crate::connection::PlatformClient;
 use crate::teams::blocks;
 use crate::teams::members::{Team, complete_name, longer_names, roles_of};
 
-/// The effects of a removal. After [`Plan::apply`], the lists say what has happened.
+/// The effects of a removal or a demotion. After [`Plan::apply`], the lists say what has happened.
 pub struct Plan {
     /// The user or group, with its full name.
     pub subject: AccessSubject,
@@ -54,8 +59,9 @@ pub struct Plan {
     /// The teams that list the subject as a member.
     teams: Vec<String>,
     block: Option<UserBlock>,
-    /// When an earlier removal blocked the user.
-    blocked_at: Option<Timestamp>,
+    history: History,
+    /// The RoleBindings that lose the subject.
+    bindings: Vec<Binding>,
     /// The requests that the platform denies after the removal.
     ending: Vec<Ending>,
     /// The subject's uses of their groups' access, as `ends` describes them.
@@ -64,6 +70,8 @@ pub struct Plan {
     requested: Vec<Leftover>,
     /// Whether the platform has any record of the subject.
     is_known: bool,
+    /// The known names that resemble the name of an unknown subject.
+    similar_names: Vec<String>,
     /// Whether the caller could search every namespace for leftovers.
     is_complete: bool,
     /// Whether the subject is the caller, or one of their groups.
@@ -93,19 +101,23 @@ impl Plan {
         let team = Team { platform, name };
         let all = [Holdings::of_team(platform, team.get().await?).await?];
         let [holdings] = &all;
-        let mut plan = Plan::new(platform, subject, &all, &holdings.namespace).await?;
+        let mut blocks = blocks::list_visible(platform, Some(&holdings.namespace)).await?;
+        blocks.extend(blocks::list_visible(platform, Some(SYSTEM_NAMESPACE)).await?);
+        let mut plan = Plan::new(platform, subject, &all, blocks, &holdings.namespace).await;
+
         let is_member = !plan.teams.is_empty();
         let user = plan.subject.name.clone();
-        let can_sign_in = plan.subject.kind == SubjectKind::User && signs_in_elsewhere(&user, name);
-        let may_come_through_group = can_sign_in && !holdings.member_groups(|_| true).is_empty();
+        let can_sign_in = plan.subject.kind == SubjectKind::User && is_blockable(&user, name);
+        let can_have_groups = can_sign_in && team_of_invited(&user).is_none();
+        let may_come_through_group = can_have_groups && !holdings.member_groups(|_| true).is_empty();
         if is_member {
             team.check_removal(&plan.subject).await?;
         }
-        ensure!(
-            plan.is_known || may_come_through_group,
-            "{} is not in team {name}; run `allot team members {name}`",
-            plan.subject
-        );
+        if !plan.is_known && !may_come_through_group {
+            let fix = plan.suggest_names().unwrap_or_else(|| format!("run `allot team members {name}`"));
+            bail!("{} is not in team {name}; {fix}", plan.subject);
+        }
+
         if can_sign_in && is_caller(platform, &user).await {
             ensure!(is_member, "you cannot block yourself; ask another owner of team {name}");
         } else if can_sign_in {
@@ -126,19 +138,42 @@ impl Plan {
     pub async fn for_platform(platform: &PlatformClient, user: &str) -> anyhow::Result<Plan> {
         let all = Holdings::of_platform(platform).await?;
         let subject = AccessSubject::new(SubjectKind::User, user);
-        let mut plan = Plan::new(platform, &subject, &all, SYSTEM_NAMESPACE).await?;
+        let blocks = blocks::list_visible(platform, None).await?;
+        let mut plan = Plan::new(platform, &subject, &all, blocks, SYSTEM_NAMESPACE).await;
+
         let user = plan.subject.name.clone();
+        // Only an invitation gives out such a name, so an unknown one is mistyped.
+        if !plan.is_known
+            && let Some(team) = team_of_invited(&user)
+        {
+            let fix = plan.suggest_names().unwrap_or_else(|| "run `allot team members TEAM`".to_owned());
+            bail!("team {} has not invited {}; {fix}", sanitize(team), plan.subject);
+        }
         ensure!(!is_caller(platform, &user).await, "you cannot block yourself; ask another operator");
+
         // A mistyped name must not take the Secrets from the groups of every team.
         let groups = all.iter().filter_map(|holdings| holdings.admin_groups_of(&user)).flatten().collect();
         plan.add_block(SYSTEM_NAMESPACE, groups, &all).await?;
-        let related: Vec<Holdings> = all.into_iter().filter(|holdings| holdings.knows(&plan.subject)).collect();
+        let related: Vec<Holdings> = all.into_iter().filter(|holdings| plan.has_record_in(holdings)).collect();
         Ok(plan.with_leftovers(&related).await)
     }
 
     /// Returns whether the plan blocks the user.
     pub fn blocks(&self) -> bool {
         self.block.is_some()
+    }
+
+    /// Returns whether there is any record of the subject. The block of an unknown user ends no access.
+    pub fn is_known(&self) -> bool {
+        self.is_known
+    }
+
+    /// Returns a question that names the people whom the caller may have meant, if the subject is unknown.
+    pub fn suggest_names(&self) -> Option<String> {
+        if self.is_known || self.similar_names.is_empty() {
+            return None;
+        }
+        Some(format!("did you mean {}?", sanitize(&self.similar_names.join(" or "))))
     }
 
     /// Returns whether a cascade would end more than the removal.
@@ -174,24 +209,42 @@ impl Plan {
         platform: &PlatformClient,
         subject: &AccessSubject,
         all: &[Holdings],
+        blocks: Vec<UserBlock>,
         namespace: &str,
-    ) -> anyhow::Result<Plan> {
+    ) -> Plan {
         let mut known: BTreeSet<String> = all.iter().flat_map(|holdings| holdings.names(subject.kind)).collect();
-        let blocked = match subject.kind {
-            SubjectKind::User => blocks::creation_times(platform, namespace).await.unwrap_or_default(),
-            _ => BTreeMap::new(),
-        };
-        known.extend(blocked.keys().cloned());
-        let subject = complete_name(&known, subject).unwrap_or_else(|| subject.clone());
-        let is_known = known.contains(&subject.name) || all.iter().any(|holdings| holdings.knows(&subject));
-        if !is_known {
-            reject_short_name(&known, &subject)?;
+        let mut blocked: BTreeSet<String> = BTreeSet::new();
+        if subject.kind == SubjectKind::User {
+            let own = blocks.iter().filter(|block| block.metadata.namespace.as_deref() == Some(namespace));
+            blocked.extend(own.map(|block| block.spec.user.clone()));
         }
-        let includes_caller = includes_caller(platform, &subject).await;
-        let mut plan = Plan {
-            includes_caller,
-            blocked_at: blocked.get(&subject.name).copied(),
-            is_known,
+        known.extend(blocked.iter().cloned());
+
+        let subject = complete_name(&known, subject).unwrap_or_else(|| subject.clone());
+        let mut plan = Plan::empty(platform, subject).await;
+        plan.history = History::new(blocks, &plan.subject);
+        plan.is_known = known.contains(&plan.subject.name) || all.iter().any(|holdings| plan.has_record_in(holdings));
+        if !plan.is_known {
+            // A typo of a blocked user's name leaves nobody their access.
+            plan.similar_names = similar_names::find(&(&known - &blocked), &plan.subject.name);
+        }
+
+        for holdings in all {
+            plan.add_memberships(holdings);
+            plan.add_held_access(holdings);
+        }
+        // An exact name wins, although the caller may have meant a longer one that ends with it.
+        for name in longer_names(&known, &plan.subject.name) {
+            let namesake = AccessSubject::new(plan.subject.kind, name);
+            plan.warnings.push(format!("{namesake} has a similar name, and is not affected"));
+        }
+        plan
+    }
+
+    async fn empty(platform: &PlatformClient, subject: AccessSubject) -> Plan {
+        Plan {
+            includes_caller: includes_caller(platform, &subject).await,
+            is_known: true,
             is_complete: true,
             subject,
             ends: Vec::new(),
@@ -204,23 +257,17 @@ impl Plan {
             platform: platform.clone(),
             teams: Vec::new(),
             block: None,
+            history: History::default(),
+            bindings: Vec::new(),
             ending: Vec::new(),
             group_uses: Vec::new(),
             requested: Vec::new(),
-        };
-        for holdings in all {
-            plan.add_memberships(holdings);
-            plan.add_held_access(holdings);
+            similar_names: Vec::new(),
         }
-        // An exact name wins, although the caller may have meant a longer one that ends with it.
-        for name in longer_names(&known, &plan.subject.name) {
-            let namesake = AccessSubject::new(plan.subject.kind, name);
-            plan.warnings.push(format!("{namesake} has a similar name, and is not affected"));
-        }
-        if !is_known {
-            plan.warnings.push(format!("there is no record of {}; check the name", plan.subject));
-        }
-        Ok(plan)
+    }
+
+    fn has_record_in(&self, holdings: &Holdings) -> bool {
+        holdings.knows(&self.subject) || self.history.covers(&holdings.namespace)
     }
 
     fn add_memberships(&mut self, holdings: &Holdings) {
@@ -287,28 +334,72 @@ impl Plan {
         }
 
         for holdings in all {
-            let Some(found) = leftovers::find(&self.platform, holdings, &self.subject, self.blocked_at).await else {
-                self.is_complete = false;
-                self.gaps.push(describe_unreadable(&holdings.namespace));
-                continue;
-            };
-            for leftover in found {
-                self.add_leftover(leftover).await;
-            }
+            self.add_leftovers(holdings).await;
         }
         self
     }
 
+    async fn add_leftovers(&mut self, holdings: &Holdings) {
+        let namespace = &holdings.namespace;
+        let bindings = bindings::find(&self.platform, namespace, &self.subject).await;
+        let is_bound_to_secrets = bindings.iter().any(|binding| binding.gives_secrets);
+        for binding in bindings {
+            self.add_binding(binding).await;
+        }
+
+        let exposure = self.history.exposure(holdings, &self.subject, is_bound_to_secrets);
+        if let Some(block) = &mut self.block
+            && !exposure.is_assumed
+        {
+            history::record(block, namespace, exposure.highest);
+        }
+
+        let Some(found) = leftovers::find(&self.platform, holdings, &self.subject, exposure).await else {
+            return self.add_unreadable(holdings);
+        };
+        if exposure.is_assumed && found.iter().any(|leftover| leftover.fate == Fate::Remains) {
+            self.warnings.push(format!(
+                "their former role in namespace {namespace} is unknown, so the list has all that an owner could \
+                 read, also what is newer than their removal"
+            ));
+        }
+        for leftover in found {
+            self.add_leftover(leftover).await;
+        }
+    }
+
+    /// RBAC lets the caller change a binding only if they have its role, or may bind it.
+    async fn add_binding(&mut self, binding: Binding) {
+        self.is_known = true;
+        let dry_run = PatchParams::default().dry_run();
+        if binding.remove(&self.platform, &self.subject, &dry_run).await.is_ok() {
+            self.ends.push(binding.describe());
+            self.bindings.push(binding);
+        } else {
+            self.leftovers.push(binding.to_leftover());
+        }
+    }
+
+    fn add_unreadable(&mut self, holdings: &Holdings) {
+        self.is_complete = false;
+        self.gaps.push(describe_unreadable(&holdings.namespace));
+    }
+
+    /// Returns whether a leftover is a request that the platform denies anyway.
+    fn is_ending(&self, leftover: &Leftover) -> bool {
+        leftover.access().is_some_and(|access| self.ending.iter().any(|ending| ending.request.uid() == access.uid()))
+    }
+
     async fn add_leftover(&mut self, leftover: Leftover) {
-        if let Some(access) = leftover.access() {
-            // A replacement would turn the access of a leaving member into that of a guest.
-            if self.ending.iter().any(|ending| ending.request.uid() == access.uid()) {
-                return;
-            }
-            if leftover.fate == Fate::Replaced {
-                self.preview_revocation(access).await;
-                self.replaces.push(leftover.describe());
-            }
+        // A replacement would turn the access of a leaving member into that of a guest.
+        if self.is_ending(&leftover) {
+            return;
+        }
+        if let Some(access) = leftover.access()
+            && leftover.fate == Fate::Replaced
+        {
+            self.preview_revocation(access).await;
+            self.replaces.push(leftover.describe());
         }
 
         match leftover.fate {
@@ -337,30 +428,8 @@ impl Plan {
     }
 }
 
-/// Returns what a member who has lost a role may still use. `project` is the team before the change.
-pub(crate) async fn leftovers_of(
-    platform: &PlatformClient,
-    project: Project,
-    subject: &AccessSubject,
-) -> anyhow::Result<Vec<Leftover>> {
-    let holdings = Holdings::of_team(platform, project).await?;
-    let found = leftovers::find(platform, &holdings, subject, None).await;
-    found.ok_or_else(|| anyhow!(describe_unreadable(&holdings.namespace)))
-}
-
-/// Fails if an unknown name is a part of known ones. Blocking it would have no effect on them.
-fn reject_short_name(known: &BTreeSet<String>, subject: &AccessSubject) -> anyhow::Result<()> {
-    let is_meant = |name: &&String| {
-        let last = name.rsplit(':').next().unwrap_or_default();
-        [last, last.split('@').next().unwrap_or_default()].iter().any(|part| part.eq_ignore_ascii_case(&subject.name))
-    };
-    let meant: Vec<&str> = known.iter().filter(is_meant).map(String::as_str).collect();
-    ensure!(meant.is_empty(), "there is no {subject}; pass the full name: {}", sanitize(&meant.join(" or ")));
-    Ok(())
-}
-
 /// Returns whether a user can still authenticate after leaving the team. A ServiceAccount has no group to come through.
-fn signs_in_elsewhere(user: &str, team: &str) -> bool {
+fn is_blockable(user: &str, team: &str) -> bool {
     team_of_invited(user) != Some(team) && !user.starts_with("system:")
 }
 

@@ -2,13 +2,10 @@
 
 use allotment_api::requests::{AccessSubject, SubjectKind};
 use allotment_api::tenancy::InvitationState;
-use allotment_api::tenancy::names::{CREATOR, team_of_invited};
-use anyhow::Context as _;
+use allotment_api::tenancy::names::team_of_invited;
 use kube::ResourceExt as _;
 
-use crate::connection::PlatformClient;
 use crate::teams::members::{RoleChange, find_member, is_admin, roles_of};
-use crate::teams::offboarding::{Leftover, confirm_demotion, leftovers_of};
 
 impl RoleChange {
     pub fn old_roles(&self) -> Vec<&str> {
@@ -18,11 +15,6 @@ impl RoleChange {
     /// Returns the roles that the stored Project gives.
     pub fn new_roles(&self) -> Vec<&str> {
         roles_of(&self.after.spec, &self.subject)
-    }
-
-    /// Returns whether the member can no longer read the team's Secrets under their own name.
-    pub fn is_demotion(&self) -> bool {
-        self.old_roles().into_iter().any(is_admin) && !self.new_roles().into_iter().any(is_admin)
     }
 
     /// Returns the ways in which the result can differ from what the caller intended.
@@ -43,27 +35,6 @@ impl RoleChange {
             warnings.push(format!("{namesake} is another member, whose role has not changed"));
         }
         warnings
-    }
-
-    /// Fails unless the access that a demotion ends has ended in the clusters.
-    pub async fn confirm(&self, platform: &PlatformClient) -> anyhow::Result<()> {
-        let was_creator = self.old_roles().contains(&CREATOR);
-        let is_creator = self.new_roles().contains(&CREATOR);
-        if !self.is_demotion() && (is_creator || !was_creator) {
-            return Ok(());
-        }
-        let confirmed = confirm_demotion(platform, &self.after, &self.subject).await;
-        confirmed.with_context(|| {
-            format!("the role of {} has changed, but their earlier access may not have ended", self.subject)
-        })
-    }
-
-    /// Returns the credentials and access that outlast a demotion.
-    pub async fn leftovers(&self, platform: &PlatformClient) -> anyhow::Result<Vec<Leftover>> {
-        if !self.is_demotion() {
-            return Ok(Vec::new());
-        }
-        leftovers_of(platform, self.before.clone(), &self.subject).await
     }
 
     /// Returns whether the member is one whom this team once invited, and whose login has ended.

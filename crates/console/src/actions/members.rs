@@ -2,10 +2,10 @@
 
 use allotment_api::requests::{AccessSubject, SubjectKind};
 use allotment_client::access::sign_in::login_info;
-use allotment_client::calls::errors;
 use allotment_client::login::login_command;
 use allotment_client::teams::blocks;
 use allotment_client::teams::members::{Invited, Team, find_grantee, roles_of};
+use allotment_client::teams::offboarding::Demotion;
 use allotment_client::teams::team_list::namespace_of;
 use allotment_machinery::printable::sanitize;
 use jiff::{SignedDuration, Timestamp};
@@ -37,8 +37,10 @@ pub(super) async fn set_role(cx: &Context, form: &Form) -> Result<Reply, Problem
     let project = form.team(cx).await?;
     let name = project.name_any();
     let team = Team { platform: &cx.platform, name: &name };
-    let change = team.add(&form.member()?, Some(role(form)?)).await?;
-    change.confirm(&cx.platform).await?;
+    let member = form.member()?;
+    let role = role(form)?;
+    let demotion = Demotion::plan(&team, &member, role).await?;
+    let change = team.add(&member, Some(role)).await?;
 
     let subject = &change.subject;
     let old = change.old_roles().join(", ");
@@ -54,19 +56,13 @@ pub(super) async fn set_role(cx: &Context, form: &Form) -> Result<Reply, Problem
     if change.was_blocked {
         warnings.push("The team had blocked this user. The block is lifted.".to_owned());
     }
-    let leftovers = change.leftovers(&cx.platform).await.unwrap_or_else(|error| {
-        warnings.push(errors::describe(&error));
-        Vec::new()
-    });
-    if warnings.is_empty() && leftovers.is_empty() {
-        return Ok(Reply::message(summary));
+
+    let intro = html! { p { (summary) } (removal::warnings(&warnings)) };
+    match demotion {
+        Some(demotion) => Ok(removal::report(&demotion.confirm().await, "The team has changed", &intro)),
+        None if warnings.is_empty() => Ok(Reply::message(summary)),
+        None => Ok(Reply::report("The team has changed", intro)),
     }
-    let body = html! {
-        p { (summary) }
-        (removal::warnings(&warnings))
-        @if !leftovers.is_empty() { (removal::leftovers(&leftovers)) }
-    };
-    Ok(Reply::report("The team has changed", body))
 }
 
 /// Invites a person, and shows the command that contains the invitation's code.

@@ -17,6 +17,9 @@ use crate::ui::{self, Tone};
 
 /// The field with which a displayed plan names its subject.
 const PLANNED: &str = "planned";
+/// The field that confirms the name of an unknown user, although a known one is similar.
+const ALLOW_UNKNOWN: &str = "allow-unknown";
+const UNKNOWN_USER: &str = "There is no record of this user, so the block ends no existing access.";
 
 /// Shows what the removal would end, and what would keep working.
 pub(super) async fn preview(cx: &Context, form: &Form) -> Result<Reply, Problem> {
@@ -31,6 +34,11 @@ pub(super) async fn preview(cx: &Context, form: &Form) -> Result<Reply, Problem>
             (section(&format!("This ends for {}", plan.subject), &plan.ends))
             @if plan.blocks() {
                 p { "This also blocks them in the team, even if a group includes them, until you select Unblock." }
+            }
+            @if !plan.is_known() { p { (UNKNOWN_USER) } }
+            @if let Some(question) = plan.suggest_names() {
+                (warnings(&[question]))
+                (checkbox(ALLOW_UNKNOWN, "true", false, "Block exactly this name", "The others keep their access."))
             }
             (section("This gets new tokens in your name", &plan.replaces))
             (section("This stops working", &plan.stops))
@@ -59,27 +67,52 @@ pub(super) async fn remove(cx: &Context, form: &Form) -> Result<Reply, Problem> 
     if form.get(PLANNED) != fingerprint(&plan) {
         return Err(Problem::Invalid("Wait for the plan, and review it first.".to_owned()));
     }
+    if let Some(question) = plan.suggest_names()
+        && form.get(ALLOW_UNKNOWN) != "true"
+    {
+        return Err(Problem::Invalid(format!("There is no record of {}; {question}", plan.subject)));
+    }
     if form.get("cascade") == "true" {
         plan.cascade()?;
     }
     plan.apply().await?;
 
+    let subject = plan.subject.to_string();
+    let intro = html! {
+        @if plan.is_known() {
+            p { "Removed " (subject) " from team " (form.get("team")) "." }
+        } @else {
+            p { "Blocked " (subject) " in team " (form.get("team")) ". " (UNKNOWN_USER) }
+        }
+        @if plan.blocks() { p { "They stay blocked in the team until you select Unblock, or add them again." } }
+    };
+    let title = if !plan.is_known() {
+        "Blocked an unknown user"
+    } else if plan.warnings.is_empty() {
+        "Access has ended"
+    } else {
+        "Removed, with warnings"
+    };
+    Ok(report(&plan, title, &intro))
+}
+
+/// Shows the result of a removal or a demotion. It has `title` only if all access has ended.
+pub(super) fn report(plan: &Plan, title: &str, intro: &Markup) -> Reply {
     let title = match plan.completion() {
+        Completion::Ended => title,
         Completion::Partial | Completion::Unconfirmed => "Access has not fully ended",
-        Completion::Ended if plan.warnings.is_empty() => "Access has ended",
-        Completion::Ended => "Removed, with warnings",
     };
     let unconfirmed = html! { @for cause in &plan.unconfirmed { (ui::sentence(cause)) } };
     let body = html! {
-        p { "Removed " (plan.subject.to_string()) " from team " (form.get("team")) "." }
-        @if plan.blocks() { p { "They stay blocked in the team until you select Unblock, or add them again." } }
+        (intro)
         @if !plan.unconfirmed.is_empty() { (ui::notice(Tone::Bad, "This has not ended yet", unconfirmed)) }
         (section("This has ended", &plan.ends))
         (section("This has new tokens, so its users need a new kubeconfig", &plan.replaces))
+        (section("This stops with the access", &plan.stops))
         (warnings(&[plan.warnings.as_slice(), &plan.gaps].concat()))
         @if !plan.leftovers.is_empty() { (leftovers(&plan.leftovers)) }
     };
-    Ok(Reply::report(title, body))
+    Reply::report(title, body)
 }
 
 async fn plan(cx: &Context, form: &Form) -> Result<Plan, Problem> {
@@ -101,7 +134,7 @@ pub(super) fn warnings(warnings: &[String]) -> Markup {
     html! { @if !warnings.is_empty() { (ui::notice(Tone::Warning, "Note", list)) } }
 }
 
-pub(super) fn leftovers(leftovers: &[Leftover]) -> Markup {
+fn leftovers(leftovers: &[Leftover]) -> Markup {
     html! {
         div.plan data-key="leftovers" {
             h3 { "These keep working until you replace them" }

@@ -144,7 +144,7 @@ async fn remove_member(platform: &PlatformClient, team: &str, name: &str) -> Out
                 return Err(anyhow!("member {} of team {team} is a {other}; {fix}", sanitize(name)).into());
             }
         };
-        let removal = RemovalArgs { dry_run: false, cascade: false };
+        let removal = RemovalArgs::default();
         offboarding::remove(platform, team, &AccessSubject::new(kind, name), removal).await?;
     }
     Ok(())

@@ -134,7 +134,8 @@ async fn every_credential_ends_with_every_way_of_leaving() {
             }
         }
         if leaving == Leaving::GroupRemoval {
-            fixture.operate(&format!("team remove {} --group {GROUP} --cascade", case.team), "AccessRequest garden-");
+            let cascade = format!("team remove {} --group {GROUP} --cascade", case.team);
+            assert!(fixture.remove_partly(&cascade, "AccessRequest garden-").contains("that they could read"));
             case.expect("after the cascade", |_| false).await;
         }
         if membership == Membership::ThroughGroup && matches!(leaving, Leaving::Removal | Leaving::PlatformBlock) {
@@ -216,7 +217,9 @@ impl<'a> Case<'a> {
             Leaving::GroupRemoval => format!("team remove {team} --group {GROUP}"),
             Leaving::PlatformBlock => format!("block {user}"),
             Leaving::Demotion => {
-                return fixture.operate(&format!("team add {team} --user {user} --role viewer"), "not fully ended");
+                let demote = format!("team add {team} --user {user} --role viewer");
+                return fixture
+                    .remove_partly(&demote, "stops with the access:\n  ValidatingWebhookConfiguration theirs");
             }
             Leaving::Expiry => return fixture.operate(&format!("team set {team} --sign-in-timeout 1s"), "1s"),
             Leaving::TeamDeletion => {

@@ -1,7 +1,8 @@
 //! What a removed member has set up for others, and the commands that replace it.
 
 use allotment_api::requests::{AccessPolicy, AccessRequest};
-use k8s_openapi::api::rbac::v1::RoleBinding;
+use allotment_api::tenancy::names::ADMIN_ROLE;
+use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
 use kube::Api;
 use serde_json::json;
 
@@ -33,7 +34,8 @@ impl Fixture {
 async fn removal_ends_the_tokens_that_a_member_has_requested_and_their_secrets_get_new_ones() {
     kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
-    let (owner, jane) = (fixture.member("boss", "--team shop --role owner"), fixture.member("jane", "--team shop"));
+    let owner = fixture.member("boss", "--team shop --role owner");
+    let jane = fixture.member("jane", "--team shop");
     jane.can("create cluster dev", "Created");
     create(
         &Api::<AccessRequest>::namespaced(client(&jane.kubeconfig()).await, "garden-shop"),
@@ -85,6 +87,9 @@ async fn printed_commands_replace_what_a_removed_owner_has_set_up() {
         "kubectl get serviceaccount deployer ",
     ];
     assert!(expected.iter().all(|text| listed.contains(text)), "{listed}");
+    let repeated = jane.removes_partly("team remove shop --user boss", "their former role");
+    assert!(expected.iter().all(|text| repeated.contains(text)), "{repeated}");
+
     // The ServiceAccount was an admin, so its removal has leftovers of its own.
     jane.removes_partly("team remove shop --user system:serviceaccount:garden-shop:default", "Removed");
     for line in listed.lines().filter(|line| !line.starts_with("kubectl edit") && !line.starts_with("allot team")) {
@@ -108,17 +113,43 @@ async fn cascade_ends_policies_and_account_members_but_not_a_teammates_access() 
     create(&policies, json!({"metadata": {"name": "door"}, "spec": {"from": [{"namespace": "garden-blog"}]}})).await;
     boss.can("team add shop --user system:serviceaccount:ci:deployer", "Added");
 
-    let binding = json!({"metadata": {"name": "extra"}, "subjects": [{"kind": "User", "name": "invited:shop:boss"}],
-        "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "admin"}});
-    create(&Api::<RoleBinding>::namespaced(client(&fixture.env.kubeconfig()).await, "garden-shop"), binding).await;
-    fixture.operate("team remove shop --user boss --dry-run", "kubectl edit rolebinding extra");
-
     let listed = jane.removes_partly("team remove shop --user boss --cascade", "AccessPolicy garden-shop/door");
     assert!(listed.contains("that they could read") && listed.lines().count() == 1, "{listed}");
     let policies = Api::<AccessPolicy>::namespaced(client(&jane.kubeconfig()).await, "garden-shop");
     assert_eq!(policies.get_opt("door").await.expect("a read"), None);
     assert!(!jane.can("team members shop", "").contains("deployer"));
     assert_eq!(read(&of_jane).await, 200);
+
+    check_bindings(&fixture, &jane).await;
+}
+
+/// A removal takes a viewer out of the RoleBindings that its caller may change, and remembers what those allowed.
+async fn check_bindings(fixture: &Fixture, owner: &Person<'_>) {
+    let operator = client(&fixture.env.kubeconfig()).await;
+    let bindings = Api::<RoleBinding>::namespaced(operator.clone(), "garden-shop");
+    let bind = async |name: &str, kind: &str, role: &str, users: &[&str]| {
+        let subjects: Vec<_> = users.iter().map(|user| json!({"kind": "User", "name": user})).collect();
+        let role = json!({"apiGroup": "rbac.authorization.k8s.io", "kind": kind, "name": role});
+        create(&bindings, json!({"metadata": {"name": name}, "subjects": subjects, "roleRef": role})).await;
+    };
+    let rule =
+        json!({"apiGroups": ["rbac.authorization.k8s.io"], "resources": ["rolebindings"], "verbs": ["get", "list"]});
+    let roles = Api::<Role>::namespaced(operator, "garden-shop");
+    create(&roles, json!({"metadata": {"name": "auditor"}, "rules": [rule]})).await;
+    bind("auditor", "Role", "auditor", &["invited:shop:jane"]).await;
+    bind("extra", "ClusterRole", ADMIN_ROLE, &["omar", "colleague"]).await;
+    fixture.operate("team add shop --user omar --role viewer", "Added");
+
+    owner.sees("team remove shop --user omar --dry-run", "kubectl edit rolebinding extra").await;
+    let ended = format!("the role {ADMIN_ROLE} from RoleBinding garden-shop/extra");
+    let listed = fixture.remove_partly("team remove shop --user omar", &ended);
+    assert!(listed.contains("that they could read") && !listed.contains("rolebinding"), "{listed}");
+    let remaining = bindings.get("extra").await.expect("the binding stays").subjects.unwrap_or_default();
+    assert_eq!(Vec::from_iter(remaining.iter().map(|subject| subject.name.as_str())), ["colleague"]);
+
+    for line in ["team remove shop --user omar", "block omar", "block omar"] {
+        assert_eq!(fixture.remove_partly(line, "not fully ended"), listed, "{line}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -126,7 +157,8 @@ async fn guest_is_blocked_until_the_team_adds_them_and_only_operators_block_ever
     kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     fixture.operate("create team blog", "Created");
-    let (jane, guest) = (fixture.member("jane", "--team shop --role owner"), fixture.member("guest", "--team blog"));
+    let jane = fixture.member("jane", "--team shop --role owner");
+    let guest = fixture.member("guest", "--team blog");
     jane.can("create cluster dev", "Created");
     jane.can("share cluster dev --user invited:blog:guest", "Shared");
     let shared = client_from(&guest.can("get kubeconfig dev -n garden-shop", "")).await;
@@ -160,8 +192,8 @@ async fn guest_is_blocked_until_the_team_adds_them_and_only_operators_block_ever
 async fn second_removal_cascades_also_to_a_deleted_cluster_and_a_dry_run_refuses_like_the_first() {
     kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
-    let (owner, manager) =
-        (fixture.member("boss", "--team shop --role owner"), fixture.member("hr", "--team shop --role uam"));
+    let owner = fixture.member("boss", "--team shop --role owner");
+    let manager = fixture.member("hr", "--team shop --role uam");
     let fay = fixture.member("fay", "--team shop");
     fay.can("create cluster dev", "Created");
     let of_job = client_from(&fay.can("share cluster dev --with job --static --write-kubeconfig -", "")).await;
@@ -194,6 +226,11 @@ async fn revocation_first_lists_the_webhooks_that_it_stops() {
     assert_eq!(read(&of_bob).await, 200);
     jane.can("share cluster dev --with bob --revoke", &format!("{webhook}\nRevoked"));
     assert_eq!(read(&of_bob).await, 401);
+
+    let of_eve = client_from(&jane.can("share cluster dev --with eve --static --write-kubeconfig -", "")).await;
+    jane.cannot("delete access dev.eve dev.missing", "access dev.missing does not exist");
+    jane.can("delete access dev.eve", "Deleted access dev.eve");
+    assert_eq!(read(&of_eve).await, 401);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -208,8 +245,24 @@ async fn removal_is_partial_while_a_group_or_an_unseen_credential_may_give_acces
     if is_external() {
         fixture.remove_partly("block omar", "their groups still let them read");
     } else {
-        fixture.operate("block omar", "Blocked");
+        fixture.operate("block omar", "the block ends no existing access");
     }
+
+    check_mistyped_names(&fixture).await;
+}
+
+/// The team has a group, so any name could be that of a member.
+async fn check_mistyped_names(fixture: &Fixture) {
+    fixture.operate("team add shop --user oidc:maria@example.com", "Added");
+    for line in ["block oidc:mraia@example.com", "team remove shop --user oidc:maria@example.org"] {
+        fixture.operate_until(line, 1, "did you mean oidc:maria@example.com?").await;
+    }
+    fixture.operate_until("block invited:shop:nobody", 1, "team shop has not invited").await;
+    fixture.operate_until("unblock oidc:mraia@example.com", 1, "is not blocked").await;
+
+    let code = if is_external() { ACCESS_REMAINS } else { 0 };
+    let line = "team remove shop --user oidc:mario@example.com --allow-unknown";
+    fixture.operate_until(line, code, "Blocked user oidc:mario@example.com in team shop").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -225,12 +278,14 @@ async fn commands_fail_until_a_revocation_has_reached_the_cluster() {
     let of_jane = jane.cluster("dev -p team-workload --role edit --static").await;
     let share = "share cluster dev --with bob --role edit --static --write-kubeconfig -";
     let of_bob = client_from(&jane.can(share, "")).await;
+    jane.can("share cluster dev --with eve --static --write-kubeconfig -", "");
 
     target.kill_apiserver();
     jane.cannot("share cluster dev --with bob --role view --static --timeout 3s", "still has the role edit");
     // A tenant cannot read the shared Cluster, and the operator can.
     let outstanding = "has not reached its cluster, so its credentials may work until 2";
     jane.cannot("share cluster dev --with bob --revoke --timeout 3s", outstanding);
+    jane.cannot("delete access dev.eve", outstanding);
     let operator_fails = |line: &str| {
         check_command(allot(&fixture.env).env("KUBECONFIG", fixture.env.kubeconfig()), line, 1, outstanding);
     };

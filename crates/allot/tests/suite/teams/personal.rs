@@ -108,5 +108,6 @@ async fn sharing_neither_lowers_an_admin_nor_leaves_a_token() {
     let token = omar.connect("dev --static").await;
     jane.can("share cluster dev --user omar --revoke", "they can get access again");
     wait_for_rejection(&token).await;
-    fixture.operate("team add shop --user omar --role viewer", "invited:shop:viewer, which they may have changed");
+    fixture
+        .remove_partly("team add shop --user omar --role viewer", "invited:shop:viewer, which they may have changed");
 }

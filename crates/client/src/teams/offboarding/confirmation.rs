@@ -1,30 +1,23 @@
 //! Waits until a removal or a demotion has reached the team's roles and its clusters.
 
+use std::cell::Cell;
 use std::time::Duration;
 
-use allotment_api::names::CREATED_BY;
-use allotment_api::requests::{AccessRequest, AccessSubject, ClusterRequest, UserBlock};
-use allotment_api::tenancy::Project;
-use allotment_api::tenancy::names::CREATOR;
-use allotment_core::access::people::known_groups;
-use allotment_core::tenancy::Team;
-use anyhow::bail;
-use kube::{Api, ResourceExt as _};
+use allotment_api::requests::{AccessRequest, UserBlock};
+use anyhow::anyhow;
+use kube::ResourceExt as _;
 
-use super::holdings::{Access, Holdings};
-use super::{includes_caller, is_granted};
+use super::is_granted;
 use crate::access::revocation;
 use crate::calls::errors;
 use crate::calls::scope::Scope;
+use crate::calls::wait::{self, WaitStatus};
 use crate::connection::PlatformClient;
 use crate::teams::blocks;
-use crate::teams::members::is_admin;
+use crate::teams::members::Team;
 
 /// The time in which the controllers revoke access. They normally need less than a second.
 const REVOCATION_TIMEOUT: Duration = Duration::from_secs(20);
-const POLL_INTERVAL: Duration = Duration::from_millis(25);
-/// Each preview of a block searches the user's clusters.
-const PREVIEW_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A series of waits with one deadline.
 pub(super) struct Confirmation {
@@ -39,20 +32,13 @@ impl Confirmation {
     }
 
     /// Waits until the team's role bindings follow its members.
-    pub(super) async fn roles(&self, team: &str) -> anyhow::Result<()> {
-        let projects = Api::<Project>::all(self.scope.platform.client.clone());
-        loop {
-            let doubt = match projects.get(team).await {
-                Ok(project) if is_applied(&project) => return Ok(()),
-                Ok(_) => "the controllers have not applied the change".to_owned(),
-                Err(error) if proves_end(&error, self.has_removed_caller) => return Ok(()),
-                Err(error) => errors::explain(&error),
-            };
-            if self.scope.remaining().is_zero() {
-                bail!("their role in team {team} may still work: {doubt}; run `allot explain project {team}`");
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
+    pub(super) async fn roles(&self, name: &str) -> anyhow::Result<()> {
+        let team = Team { platform: &self.scope.platform, name };
+        let is_proof = |error: &kube::Error| proves_end(error, self.has_removed_caller);
+        let waited = team.wait_until_applied(self.scope.deadline(), is_proof).await;
+        waited.map_err(|doubt| {
+            anyhow!("their role in team {name} may still work: {doubt}; run `allot explain project {name}`")
+        })
     }
 
     /// Waits until the platform has revoked a request that it keeps, and confirms that in the cluster.
@@ -60,23 +46,27 @@ impl Confirmation {
         let namespace = access.namespace().unwrap_or_default();
         let name = access.name_any();
         let api = self.scope.with_namespace(&namespace).api::<AccessRequest>();
-        loop {
-            let doubt = match api.get(&name).await {
-                Ok(current) if current.uid() != access.uid() => break,
-                // A provider learns of the revocation from the status, so the status alone proves nothing.
-                Ok(current) if !is_granted(&current) && !revocation::is_live(&current) => break,
-                Ok(_) => "is not revoked yet".to_owned(),
-                Err(error) if proves_end(&error, false) => break,
-                Err(error) if proves_end(&error, self.has_removed_caller) => return Ok(()),
-                Err(error) => format!("cannot be read ({})", errors::explain(&error)),
-            };
-            if self.scope.remaining().is_zero() {
-                bail!(
-                    "AccessRequest {namespace}/{name} {doubt}, so {}; run `allot explain access {name} -n {namespace}`",
-                    revocation::describe_validity(access)
-                );
+        let subject = format!("AccessRequest {namespace}/{name}");
+        let has_lost_permission = Cell::new(false);
+        let check = async || match api.get(&name).await {
+            Ok(current) if current.uid() != access.uid() => WaitStatus::Done,
+            // A provider learns of the revocation from the status, so the status alone proves nothing.
+            Ok(current) if !is_granted(&current) && !revocation::is_live(&current) => WaitStatus::Done,
+            Ok(_) => WaitStatus::Pending(format!("{subject} is not revoked yet")),
+            Err(error) if proves_end(&error, false) => WaitStatus::Done,
+            Err(error) if proves_end(&error, self.has_removed_caller) => {
+                has_lost_permission.set(true);
+                WaitStatus::Done
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
+            Err(error) => WaitStatus::Pending(format!("{subject} cannot be read ({})", errors::explain(&error))),
+        };
+
+        wait::poll(self.scope.deadline(), check).await.map_err(|doubt| {
+            let validity = revocation::describe_validity(access);
+            anyhow!("{doubt}, so {validity}; run `allot explain access {name} -n {namespace}`")
+        })?;
+        if has_lost_permission.get() {
+            return Ok(());
         }
         self.arrival(access).await
     }
@@ -88,53 +78,17 @@ impl Confirmation {
 
     /// Waits until no cluster accepts a blocked user through the access of a group.
     pub(super) async fn exclusion(&self, block: &UserBlock) -> anyhow::Result<()> {
-        loop {
-            let open = blocks::preview(&self.scope.platform, block).await?.open_through_group;
-            if open.is_empty() {
-                return Ok(());
+        let check = async || match blocks::preview(&self.scope.platform, block).await {
+            Ok(preview) if preview.open_through_group.is_empty() => WaitStatus::Done,
+            Ok(preview) => {
+                WaitStatus::Pending(format!("the block has not reached {}", preview.open_through_group.join(", ")))
             }
-            if self.scope.remaining().is_zero() {
-                bail!("their tokens from a group's access may still work in {}; run `allot doctor`", open.join(", "));
-            }
-            tokio::time::sleep(PREVIEW_INTERVAL).await;
-        }
+            Err(error) => WaitStatus::Pending(errors::describe(&error)),
+        };
+        let waited = wait::poll(self.scope.deadline(), check).await;
+        waited
+            .map_err(|doubt| anyhow!("their tokens from a group's access may still work: {doubt}; run `allot doctor`"))
     }
-}
-
-/// Fails unless the access that needed a member's earlier role has ended. `project` is the team after the change.
-pub(crate) async fn confirm_demotion(
-    platform: &PlatformClient,
-    project: &Project,
-    subject: &AccessSubject,
-) -> anyhow::Result<()> {
-    let confirmation = Confirmation::start(platform, includes_caller(platform, subject).await);
-    confirmation.roles(&project.name_any()).await?;
-
-    let holdings = Holdings::of_team(platform, project.clone()).await?;
-    let scope = confirmation.scope.with_namespace(&holdings.namespace);
-    for access in holdings.all_access().filter(|access| access.is_requesters_own() && access.is_for_member()) {
-        let Some(holder) = &access.holder else { continue };
-        let groups = known_groups(&access.request, holder);
-        let roles = Team::from(project).roles_of(&holder.name, &groups);
-        if !subject.includes(&holder.name, &groups) || roles.iter().any(|role| is_admin(role)) {
-            continue;
-        }
-        if roles.contains(CREATOR) && has_created_cluster(&scope, access, holder).await? {
-            continue;
-        }
-        confirmation.denial(&access.request).await?;
-    }
-    Ok(())
-}
-
-async fn has_created_cluster(scope: &Scope, access: &Access, holder: &AccessSubject) -> anyhow::Result<bool> {
-    let request = scope.get::<ClusterRequest>(access.cluster()).await?;
-    Ok(request.is_some_and(|request| request.annotations().get(CREATED_BY) == Some(&holder.name)))
-}
-
-/// The controller writes the status after the role bindings.
-fn is_applied(project: &Project) -> bool {
-    project.status.as_ref().is_some_and(|status| status.observed_generation == project.metadata.generation)
 }
 
 /// Returns whether a failed read shows that the access has ended.

@@ -6,6 +6,7 @@ use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::requests::{AccessRequest, UserBlock};
 use allotment_system::terminal::note;
 use kube::ResourceExt as _;
+use kube::api::PatchParams;
 
 use super::confirmation::Confirmation;
 use super::leftovers::{Fate, Leftover};
@@ -30,7 +31,8 @@ impl Plan {
         }
 
         // The subject must lose the team's Secrets before those get new tokens.
-        self.confirm_removal().await;
+        self.unbind().await;
+        self.confirm_ended().await;
         self.end_requested().await;
         Ok(())
     }
@@ -59,7 +61,20 @@ impl Plan {
         Ok(())
     }
 
-    async fn confirm_removal(&mut self) {
+    /// Takes the subject out of the RoleBindings, and lists those that keep them.
+    async fn unbind(&mut self) {
+        for binding in std::mem::take(&mut self.bindings) {
+            if let Err(error) = binding.remove(&self.platform, &self.subject, &PatchParams::default()).await {
+                let description = binding.describe();
+                self.ends.retain(|line| *line != description);
+                self.warnings.push(errors::describe(&error));
+                self.leftovers.push(binding.to_leftover());
+            }
+        }
+    }
+
+    /// Waits until the roles and the access of the subject have ended.
+    pub(super) async fn confirm_ended(&mut self) {
         let confirmation = Confirmation::start(&self.platform, self.includes_caller);
         for team in &self.teams {
             if let Err(error) = confirmation.roles(team).await {

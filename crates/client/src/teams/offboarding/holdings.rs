@@ -2,14 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use allotment_api::names::{FOR_MEMBER, HOLDER_LEFT};
+use allotment_api::names::{FOR_MEMBER, HOLDER_LEFT, SIGN_INS};
 use allotment_api::reasons::{AccessReason, Verdict};
 use allotment_api::requests::{AccessRequest, AccessSubject, SubjectKind};
 use allotment_api::tenancy::Project;
 use allotment_api::tenancy::names::{CREATOR, team_of_invited};
 use allotment_core::access::people::{has_signed_in, holder_of, known_groups};
 use allotment_core::tenancy::Team;
+use allotment_framework::ObjectKey;
 use kube::ResourceExt as _;
+use serde::de::IgnoredAny;
 
 use crate::calls::listing::{ListError, PAGE_SIZE};
 use crate::calls::reader::Reader as _;
@@ -71,7 +73,7 @@ impl Holdings {
         Ok(all.into_values().collect())
     }
 
-    /// Returns the names of the members, invited users, holders and requesters of one kind.
+    /// Returns the names of the members, invited users, holders, requesters and users of access of one kind.
     pub(super) fn names(&self, kind: SubjectKind) -> BTreeSet<String> {
         let mut names = BTreeSet::new();
         if let Some(project) = &self.project {
@@ -85,6 +87,7 @@ impl Holdings {
             names.extend(access.holder.iter().filter(|it| it.kind == kind).map(|it| it.name.clone()));
             if kind == SubjectKind::User {
                 names.extend(access.request.spec.requested_by.iter().map(|it| it.username.clone()));
+                names.extend(access.signed_in_users());
             }
         }
         names
@@ -108,7 +111,7 @@ impl Holdings {
         let mut held = Vec::new();
         for access in self.all_access().filter(|access| !access.is_denied()) {
             let Some(holder) = &access.holder else { continue };
-            let what = format!("{} ({}/{})", access.target(), self.namespace, access.request.name_any());
+            let what = access.describe();
             let revoked = Some(&access.request);
             let rests_on_subject = |team: &Team| access.rests_on_group(team, holder, &subject.name);
             if holder == subject {
@@ -144,7 +147,10 @@ impl Holdings {
         if !subject.includes(&requester.username, &requester.groups) {
             return false;
         }
-        let Some(project) = self.project.as_ref().filter(|_| subject.kind == SubjectKind::Group) else { return true };
+        if subject.kind != SubjectKind::Group {
+            return true;
+        }
+        let Some(project) = &self.project else { return true };
 
         let mut groups = requester.groups.clone();
         groups.retain(|group| *group != subject.name);
@@ -213,6 +219,11 @@ impl Access {
         spec.request_ref.as_ref().or(spec.cluster_ref.as_ref()).map_or("", |target| &target.name)
     }
 
+    /// Names the cluster and the request.
+    pub(super) fn describe(&self) -> String {
+        format!("{} ({})", self.target(), ObjectKey::of(&self.request.metadata))
+    }
+
     pub(super) fn target(&self) -> String {
         format!("cluster {}", self.cluster())
     }
@@ -239,6 +250,12 @@ impl Access {
 
     pub(super) fn has_signed_in(&self, user: &str) -> bool {
         has_signed_in(&self.request, user)
+    }
+
+    fn signed_in_users(&self) -> Vec<String> {
+        let Some(record) = self.request.annotations().get(SIGN_INS) else { return Vec::new() };
+        let by_user: BTreeMap<String, IgnoredAny> = serde_json::from_str(record).unwrap_or_default();
+        by_user.into_keys().collect()
     }
 
     /// Returns whether a user's access ends because only this group gives them the role for it.

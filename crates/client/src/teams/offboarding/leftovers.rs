@@ -6,24 +6,23 @@ use std::time::Duration;
 use allotment_admission::tenancy::SHARE_ACCOUNT_PREFIX;
 use allotment_api::names::{CREATED_BY, GROUP};
 use allotment_api::requests::{AccessPolicy, AccessRequest, AccessSubject, SubjectKind};
-use allotment_api::tenancy::names::{MEMBER_RBAC, team_of_invited};
+use allotment_api::tenancy::names::team_of_invited;
 use allotment_api::tenancy::{InvitationState, Project};
 use allotment_framework::ObjectKey;
 use allotment_machinery::printable::sanitize;
 use allotment_system::shell::quote;
-use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Secret, ServiceAccount};
-use k8s_openapi::api::rbac::v1::RoleBinding;
 use kube::ResourceExt as _;
 use kube::api::{ListParams, ObjectMeta};
 
+use super::history::Exposure;
 use super::holdings::{Access, Holdings};
 use super::is_granted;
 use super::replacement::{REPLACED_FOR, replace_for};
 use crate::access::{person, revocation, sharing};
 use crate::calls::scope::{Object, Scope};
 use crate::connection::PlatformClient;
-use crate::teams::members::{Team, is_admin, roles_of};
+use crate::teams::members::{Team, roles_of};
 
 /// The annotation of a Secret that has a ServiceAccount's token.
 const ACCOUNT_OF_TOKEN: &str = "kubernetes.io/service-account.name";
@@ -66,16 +65,18 @@ enum Target {
 struct Search<'a> {
     holdings: &'a Holdings,
     subject: &'a AccessSubject,
-    could_read_secrets: bool,
-    could_add_members: bool,
-    /// When an earlier removal blocked the user.
-    blocked_at: Option<Timestamp>,
+    exposure: Exposure,
     accounts: Vec<ObjectMeta>,
 }
 
 impl Leftover {
     fn new(command: String, reason: impl Into<String>, target: Option<Target>) -> Self {
         Leftover { command, reason: reason.into(), fate: Fate::Remains, target }
+    }
+
+    /// Returns a leftover that only its command ends.
+    pub(super) fn manual(command: String, reason: String) -> Self {
+        Leftover::new(command, reason, None)
     }
 
     fn with_fate(self, fate: Fate) -> Self {
@@ -92,7 +93,7 @@ impl Leftover {
         self.target.is_some()
     }
 
-    /// Returns whether a second removal still finds it. The platform then no longer knows the subject's roles.
+    /// Returns whether a second removal is certain to cascade to it. That may no longer know the subject's roles.
     pub fn cascades_later(&self) -> bool {
         matches!(self.target, Some(Target::Access(_) | Target::Policy(_)))
     }
@@ -152,20 +153,13 @@ pub(super) async fn find(
     platform: &PlatformClient,
     holdings: &Holdings,
     subject: &AccessSubject,
-    blocked_at: Option<Timestamp>,
+    exposure: Exposure,
 ) -> Option<Vec<Leftover>> {
     holdings.access.as_ref()?;
     let scope = Scope::new(platform.clone(), Some(&holdings.namespace), Duration::ZERO);
-    let roles = holdings.possible_roles(subject);
     let accounts = list_metadata::<ServiceAccount>(&scope).await?;
-    let search = Search {
-        holdings,
-        subject,
-        could_read_secrets: roles.iter().any(|role| is_admin(role)),
-        could_add_members: roles.contains("owner") || roles.contains("uam"),
-        blocked_at,
-        accounts,
-    };
+    let search = Search { holdings, subject, exposure, accounts };
+
     let mut found: Vec<Leftover> = holdings.all_access().filter_map(|access| search.of_access(access)).collect();
     let policies = scope.api::<AccessPolicy>().list(&ListParams::default()).await.ok()?;
     found.extend(policies.into_iter().filter_map(|policy| search.of_policy(policy)));
@@ -173,11 +167,7 @@ pub(super) async fn find(
         found.extend(search.of_invitations(project));
         found.extend(search.of_account_members(project));
     }
-    // Only operators can read these.
-    if let Ok(bindings) = scope.api::<RoleBinding>().list(&ListParams::default()).await {
-        found.extend(bindings.iter().filter_map(|binding| search.of_binding(binding)));
-    }
-    if search.could_read_secrets {
+    if exposure.highest.reads_secrets {
         found.extend(search.of_accounts());
         found.extend(list_metadata::<Secret>(&scope).await?.iter().filter_map(|secret| search.of_secret(secret)));
     }
@@ -203,10 +193,12 @@ impl Search<'_> {
             None => format!("the token for {cluster} that they requested"),
             Some(guest) => format!("the access to {cluster} that they gave to {guest}"),
         };
-        if self.was_replaced(request) {
+        let was_replaced = request.annotations().get(REPLACED_FOR) == Some(&self.subject.to_string());
+        if was_replaced && !self.can_read_now(&request.metadata) {
             return Some(Leftover::new(self.deletion_of(access), reason, target).with_fate(Fate::ReplacedEarlier));
         }
-        if is_theirs {
+        // A subject who has returned since the replacement could read the new token too.
+        if is_theirs || was_replaced {
             return Some(self.of_their_request(access, reason, target));
         }
 
@@ -240,23 +232,23 @@ impl Search<'_> {
         Leftover::new(self.deletion_of(access), reason, target).with_fate(fate)
     }
 
-    /// Returns whether an earlier removal has replaced a request, and the subject could not read the new token.
-    fn was_replaced(&self, request: &AccessRequest) -> bool {
-        let created_at = request.creation_timestamp().map(|time| time.0);
-        let follows_block = self.blocked_at.is_some_and(|blocked_at| Some(blocked_at) <= created_at);
-        let is_marked = request.annotations().get(REPLACED_FOR) == Some(&self.subject.to_string());
-        is_marked && (follows_block || !self.could_read_secrets)
-    }
-
     fn has_share_account(&self, request: &AccessRequest) -> bool {
         let account = format!("{SHARE_ACCOUNT_PREFIX}{}", request.uid().unwrap_or_default());
         self.accounts.iter().any(|it| it.name.as_ref() == Some(&account))
     }
 
-    /// Returns whether the subject could read an object. One that is newer than their block is safe.
+    /// Returns whether the subject could read an object, now or before an earlier removal.
     fn could_read(&self, object: &ObjectMeta) -> bool {
         let created_at = object.creation_timestamp.as_ref().map(|time| time.0);
-        self.could_read_secrets && self.blocked_at.is_none_or(|blocked_at| created_at <= Some(blocked_at))
+        let predates_block = self.exposure.blocked_at.is_none_or(|blocked_at| created_at <= Some(blocked_at));
+        self.exposure.highest.reads_secrets && predates_block
+    }
+
+    /// Returns whether the subject can read an object that a removal has created. A removal blocks before it creates.
+    fn can_read_now(&self, object: &ObjectMeta) -> bool {
+        let created_at = object.creation_timestamp.as_ref().map(|time| time.0);
+        let predates_block = self.exposure.blocked_at.is_none_or(|blocked_at| created_at < Some(blocked_at));
+        self.exposure.current.reads_secrets && predates_block
     }
 
     /// The platform learns a person's groups only when they sign in.
@@ -295,7 +287,7 @@ impl Search<'_> {
         let was_changed = policy.metadata.generation > Some(1);
         let verb = match is_theirs {
             true => "created",
-            false if self.could_read_secrets && (may_be_theirs || was_changed) => "may have written",
+            false if self.exposure.highest.reads_secrets && (may_be_theirs || was_changed) => "may have written",
             false => return None,
         };
         let peers = policy.spec.from.iter().map(|peer| peer.namespace.as_deref().unwrap_or("those with a label"));
@@ -331,6 +323,9 @@ impl Search<'_> {
     /// A Project does not record who has added a member.
     fn of_account_members(&self, project: &Project) -> Vec<Leftover> {
         let team = project.name_any();
+        let privileges = self.exposure.highest;
+        // A cascade deletes nothing on an assumption.
+        let cascades = privileges.adds_members && !self.exposure.is_assumed;
         let mut found = Vec::new();
         for member in project.spec.members.iter().map(|member| &member.subject) {
             let user = match (member.kind.as_str(), &member.namespace) {
@@ -339,25 +334,15 @@ impl Search<'_> {
                 _ => continue,
             };
             let is_in_team = user.starts_with(&format!("system:serviceaccount:{}:", self.holdings.namespace));
-            if user == self.subject.name || !(self.could_add_members || (self.could_read_secrets && is_in_team)) {
+            let may_have_token = privileges.adds_members || (privileges.reads_secrets && is_in_team);
+            if user == self.subject.name || !may_have_token {
                 continue;
             }
             let command = format!("allot team remove {team} --user {}", quote(&user));
-            let target = self.could_add_members.then(|| Target::Member { team: team.clone(), user });
+            let target = cascades.then(|| Target::Member { team: team.clone(), user });
             found.push(Leftover::new(command, "a ServiceAccount member, whose token they may have", target));
         }
         found
-    }
-
-    /// No change of the Project reaches a RoleBinding that someone else has written.
-    fn of_binding(&self, binding: &RoleBinding) -> Option<Leftover> {
-        let mut subjects = binding.subjects.iter().flatten();
-        let names_them = subjects.any(|it| it.kind == self.subject.kind.as_str() && it.name == self.subject.name);
-        if !names_them || binding.labels().contains_key(MEMBER_RBAC) || is_of_platform(&binding.metadata) {
-            return None;
-        }
-        let command = format!("kubectl edit rolebinding {} -n {}", quote(&binding.name_any()), self.holdings.namespace);
-        Some(Leftover::new(command, format!("it gives them the role {}", binding.role_ref.name), None))
     }
 
     fn of_accounts(&self) -> impl Iterator<Item = Leftover> {
@@ -391,7 +376,7 @@ async fn list_metadata<K: Object>(scope: &Scope) -> Option<Vec<ObjectMeta>> {
     Some(all.into_iter().map(|object| object.metadata).collect())
 }
 
-fn is_of_platform(object: &ObjectMeta) -> bool {
+pub(super) fn is_of_platform(object: &ObjectMeta) -> bool {
     object.owner_references.iter().flatten().any(|owner| owner.api_version.starts_with(GROUP))
 }
 
