@@ -9,7 +9,7 @@ use serde_json::json;
 use super::{Fixture, Person, job_access, read, wait_for_rejection};
 use crate::create_cluster::check_command;
 use crate::existing::{apply_example, kubernetes};
-use crate::harness::{allot, client, client_from, create, is_external, kube_apiserver_in_soak};
+use crate::harness::{allot, client, client_from, create, kube_apiserver_in_soak};
 
 /// The exit code of a removal after which the person may still use something.
 const ACCESS_REMAINS: i32 = 3;
@@ -211,7 +211,7 @@ async fn second_removal_cascades_also_to_a_deleted_cluster_and_a_dry_run_refuses
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn revocation_first_lists_the_webhooks_that_it_stops() {
+async fn revocation_and_demotion_first_list_the_webhooks_that_they_stop() {
     kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let jane = fixture.member("jane", "--team shop");
@@ -231,10 +231,31 @@ async fn revocation_first_lists_the_webhooks_that_it_stops() {
     jane.cannot("delete access dev.eve dev.missing", "access dev.missing does not exist");
     jane.can("delete access dev.eve", "Deleted access dev.eve");
     assert_eq!(read(&of_eve).await, 401);
+
+    check_demotion_and_repeated_removal(&fixture, &jane).await;
+}
+
+/// Jane is an admin, and could read the operator's token.
+async fn check_demotion_and_repeated_removal(fixture: &Fixture, jane: &Person<'_>) {
+    let of_jane = jane.cluster("own --role cluster-admin").await;
+    super::leaving::install_webhook(&of_jane).await;
+    fixture.operate("share cluster own -n garden-shop --with ci --static --write-kubeconfig -", "");
+    let readable = "allot access own.ci -n garden-shop --replace   # a token for cluster own that they could read\n";
+
+    // A creator keeps the access to their own clusters.
+    assert_eq!(fixture.remove_partly("team add shop --user jane --role creator", "has a lower role"), readable);
+    assert_eq!(read(&of_jane).await, 200);
+    let webhook = "ValidatingWebhookConfiguration theirs in cluster garden-shop/own";
+    fixture.operate("team add shop --user jane --role viewer", &format!("{webhook}\nChanged the role"));
+
+    fixture.operate("team add shop --user jane --role admin", "Changed the role");
+    for _ in 0..2 {
+        assert_eq!(fixture.remove_partly("team remove shop --user jane", "is removed, but"), readable);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn removal_is_partial_while_a_group_or_an_unseen_credential_may_give_access() {
+async fn removal_is_partial_while_an_unseen_credential_may_give_access() {
     kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     fixture.member("fay", "--team shop");
@@ -242,11 +263,7 @@ async fn removal_is_partial_while_a_group_or_an_unseen_credential_may_give_acces
     manager.removes_partly("team remove shop --user fay", "you cannot read the credentials");
 
     fixture.operate("team add shop --group developers", "Added");
-    if is_external() {
-        fixture.remove_partly("block omar", "their groups still let them read");
-    } else {
-        fixture.operate("block omar", "the block ends no existing access");
-    }
+    fixture.operate("block omar", "the block ends no existing access");
 
     check_mistyped_names(&fixture).await;
 }
@@ -260,9 +277,8 @@ async fn check_mistyped_names(fixture: &Fixture) {
     fixture.operate_until("block invited:shop:nobody", 1, "team shop has not invited").await;
     fixture.operate_until("unblock oidc:mraia@example.com", 1, "is not blocked").await;
 
-    let code = if is_external() { ACCESS_REMAINS } else { 0 };
     let line = "team remove shop --user oidc:mario@example.com --allow-unknown";
-    fixture.operate_until(line, code, "Blocked user oidc:mario@example.com in team shop").await;
+    fixture.operate_until(line, 0, "Blocked user oidc:mario@example.com in team shop").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
