@@ -11,7 +11,7 @@ use allotment_etcd::admin::{
     AlarmMember, AlarmRequest, DefragmentRequest, MemberAddRequest, MemberListRequest, MemberPromoteRequest,
     MemberRemoveRequest, MoveLeaderRequest, SnapshotRequest,
 };
-use allotment_etcd::proto::{RangeRequest, StatusRequest, Unary};
+use allotment_etcd::proto::{RangeRequest, RequestOp, StatusRequest, TxnRequest, Unary};
 use allotment_etcd::{ConnectError, Connection, Leader, Status, Target};
 use allotment_framework::error_chain;
 use allotment_pki::tls::{ServerVerifier, client_builder, client_identity};
@@ -31,6 +31,9 @@ const STREAM_TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_MESSAGE_BYTES: usize = 1024 * 1024;
 /// The largest write that etcd accepts by default.
 const MAX_WRITE_BYTES: u64 = 1536 * 1024;
+/// The number of keys in one page of a list, and the limit for that response, which also has their values.
+const PAGE_KEYS: i64 = 32;
+const MAX_PAGE_BYTES: usize = 64 * 1024 * 1024;
 /// More revisions than a control plane produces on average.
 const REVISIONS_PER_MILLISECOND: u64 = 10;
 const FILE_CHUNK_BYTES: usize = 64 * 1024;
@@ -270,6 +273,31 @@ impl EtcdClient {
     /// Returns whether etcd holds the data of the substitute `allot apiserver`, which kube-apiserver cannot read.
     pub async fn has_substitute_data(&self) -> Result<bool, EtcdError> {
         Ok(self.call(RangeRequest::count(SUBSTITUTE_KEY.into()), REQUEST_TIMEOUT).await?.count > 0)
+    }
+
+    /// Returns the keys that start with `directory` and a slash.
+    pub(crate) async fn list_keys(&self, directory: &str) -> Result<Vec<String>, EtcdError> {
+        let target = Target { max_response_bytes: MAX_PAGE_BYTES, ..Target::clone(&self.target) };
+        let client = Self { target: Arc::new(target), idle: Arc::default() };
+        // The digit 0 follows the slash in ASCII.
+        let range_end = format!("{directory}0").into();
+        let mut request =
+            RangeRequest { range_end, limit: PAGE_KEYS, ..RangeRequest::get(format!("{directory}/").into()) };
+
+        let mut keys = Vec::new();
+        loop {
+            let page = client.call(request.clone(), REQUEST_TIMEOUT).await?;
+            keys.extend(page.kvs.iter().map(|kv| String::from_utf8_lossy(&kv.key).into_owned()));
+            match page.kvs.last() {
+                Some(last) if page.more => request.key = [&last.key[..], &[0]].concat().into(),
+                _ => return Ok(keys),
+            }
+        }
+    }
+
+    pub(crate) async fn delete_key(&self, key: &str) -> Result<(), EtcdError> {
+        let deletion = RequestOp::delete(key.to_owned().into());
+        self.call(TxnRequest::new(Vec::new(), vec![deletion]), REQUEST_TIMEOUT).await.map(drop)
     }
 
     /// Applies a membership step. This client must be connected to the leader.

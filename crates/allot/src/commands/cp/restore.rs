@@ -12,7 +12,9 @@ use allotment_client::calls::wait::{self, WaitStatus};
 use allotment_client::clusters::control_planes::explain_transfer;
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_controllers::controlplanes::RuntimeError;
-use allotment_controllers::controlplanes::transfer::{Backup, Location, RESTORING, restore_in_pod};
+use allotment_controllers::controlplanes::transfer::{
+    Backup, Location, RESTORING, remove_ended_access, restore_in_pod,
+};
 use allotment_controllers::runtimes::etcd::Snapshot;
 use allotment_processes::assets::Assets;
 use allotment_processes::control_planes::{Ports, Restore};
@@ -32,8 +34,9 @@ use crate::output::note;
 
 /// The annotation with the time of the last restore. Writing it triggers a reconcile.
 const RESTORED_AT: &str = "controlplane.allotment.dev/restored-at";
-const REVOKED_ACCESS_WARNING: &str = "warning: access that was revoked after the backup works again; in the restored \
-    cluster, review `kubectl get serviceaccounts,rolebindings,clusterrolebindings -A` and delete the revoked ones";
+const OWN_ACCOUNTS_WARNING: &str = "warning: the ServiceAccounts and role bindings that users have created inside the \
+    cluster are as in the backup; delete those that were revoked since";
+const INCOMPLETE: &str = "the restore is incomplete, and components may be asleep; run it again with --force";
 const NODES_WARNING: &str = "warning: Nodes and Pods return to their state in the backup; afterwards, restart the kubelet \
     on each machine that joined since, and join all machines again if the control plane's address has changed";
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -62,12 +65,21 @@ pub(crate) async fn run(target: &Target, arguments: CpRestore) -> Result<()> {
     }
     let ncp = if saved.runtime == RuntimeKind::Kubernetes {
         let restored = restore_pods(&location, &backup, snapshot, arguments.timeout).await.map_err(explain_transfer);
-        restored.context("the restore is incomplete, and components may be asleep; run it again with --force")?
+        restored.context(INCOMPLETE)?
     } else {
         let restore = unpack(&arguments, &backup, snapshot, existing.and_then(|ncp| ncp.uid())).await?;
-        restore_processes(&location, &backup, restore, arguments.timeout).await?
+        restore_processes(&location, &backup, restore, arguments.timeout).await.context(INCOMPLETE)?
     };
-    note(REVOKED_ACCESS_WARNING);
+
+    let removed = remove_ended_access(&location, arguments.timeout).await.map_err(explain_transfer);
+    let removed = removed.context("cannot remove the ended access from the restored data").context(INCOMPLETE)?;
+    if removed > 0 {
+        note(&format!("removed {removed} of the backup's identities, because no current AccessRequest has them"));
+    }
+    note(OWN_ACCOUNTS_WARNING);
+
+    // The new time makes the platform check all access again. Its last check may have seen the former data.
+    resume(&location, &ncp).await.map_err(explain_transfer)?;
     location.wake().await.map_err(explain_transfer)?;
     let components = location.components(&ncp).await.map_err(explain_transfer)?;
     if components.iter().all(|component| component.spec.replicas() > 0) {
@@ -87,13 +99,7 @@ async fn restore_pods(
 ) -> Result<NestedControlPlane, RuntimeError> {
     let ncp = backup.recreate(location).await?;
     resume(location, &ncp).await?;
-    let started = Instant::now();
-    while let Some(message) = location.sleep(ComponentKind::Etcd).await? {
-        if started.elapsed() > timeout {
-            return Err(RuntimeError::other(format!("timed out {message}")));
-        }
-        sleep(POLL_INTERVAL).await;
-    }
+    stop_components(location, ComponentKind::Etcd, timeout).await?;
     restore_in_pod(location, snapshot, system_env().now()).await?;
     Ok(ncp)
 }
@@ -105,6 +111,14 @@ async fn restore_processes(
     timeout: Duration,
 ) -> Result<NestedControlPlane> {
     let ncp = backup.recreate(location).await.map_err(explain_transfer)?;
+
+    // The API server must not serve the restored data while that has ended access. A recreated one sleeps already, and
+    // an external controller would not confirm the sleep.
+    let is_recreated = ncp.annotations().contains_key(names::PAUSED);
+    if !is_recreated && backup.unmanaged_component().is_none() {
+        stop_components(location, ComponentKind::ApiServer, timeout).await.map_err(explain_transfer)?;
+    }
+
     let pending = restore.submit(&ncp.uid().unwrap_or_default())?;
     resume(location, &ncp).await.map_err(explain_transfer)?;
     let started = Instant::now();
@@ -117,6 +131,18 @@ async fn restore_processes(
         sleep(POLL_INTERVAL).await;
     }
     Ok(ncp)
+}
+
+/// Puts `last` and the components that depend on it to sleep, and waits until they have stopped.
+async fn stop_components(location: &Location, last: ComponentKind, timeout: Duration) -> Result<(), RuntimeError> {
+    let started = Instant::now();
+    while let Some(message) = location.sleep(last).await? {
+        if started.elapsed() > timeout {
+            return Err(RuntimeError::other(format!("timed out {message}")));
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
 }
 
 async fn resume(location: &Location, ncp: &NestedControlPlane) -> Result<(), RuntimeError> {

@@ -18,7 +18,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{Location, tunnel};
+use super::Location;
+use super::tunnel::{self, MemberConnection};
 use crate::controlplanes::RuntimeError;
 use crate::runtimes::etcd::{EtcdClient, EtcdError, Snapshot};
 
@@ -130,6 +131,20 @@ impl Backup {
     /// Starts a snapshot on the etcd member at `url`.
     pub async fn snapshot_from(&self, url: &str) -> Result<Snapshot, EtcdError> {
         self.etcd(url)?.snapshot().await
+    }
+
+    /// Returns a client for the first etcd member, which is the one that a restore gives the data.
+    pub(super) async fn connect(&self, location: &Location) -> Result<MemberConnection, RuntimeError> {
+        let plane = self.plane();
+        if plane.runtime == RuntimeKind::Kubernetes {
+            let pod = format!("{}-0", plane.workload_name(ComponentKind::Etcd));
+            let forwarded = MemberConnection::forwarded(location.api(), pod, &self.secrets()).await;
+            return forwarded.map_err(RuntimeError::other);
+        }
+
+        let url = self.etcd_addresses().first().and_then(EtcdAddress::url);
+        let url = url.ok_or_else(|| location.error("has no running etcd; see `allot explain controlplane`"))?;
+        self.etcd(&url).map(MemberConnection::direct).map_err(RuntimeError::other)
     }
 
     /// Returns whether the data belongs to the substitute `allot apiserver`. Etcd must be reachable without a tunnel.

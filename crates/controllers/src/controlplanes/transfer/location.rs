@@ -74,6 +74,26 @@ impl Location {
         Ok(())
     }
 
+    /// Wakes only etcd. Returns whether a user had set its replicas to 0, which [`Self::turn_off_etcd`] does again.
+    pub(super) async fn start_etcd(&self) -> Result<bool, RuntimeError> {
+        let etcd = self.edit(self.etcd().await?, wake).await?;
+        let was_turned_off = etcd.spec.replicas() == 0;
+        if was_turned_off {
+            self.edit(etcd, |etcd| etcd.spec.replicas = Some(1)).await?;
+        }
+        Ok(was_turned_off)
+    }
+
+    pub(super) async fn turn_off_etcd(&self) -> Result<(), RuntimeError> {
+        self.edit(self.etcd().await?, |etcd| etcd.spec.replicas = Some(0)).await.map(drop)
+    }
+
+    async fn etcd(&self) -> Result<Component, RuntimeError> {
+        let components = self.components(&self.get().await?).await?;
+        let etcd = components.into_iter().find(|component| component.kind == ComponentKind::Etcd);
+        etcd.ok_or_else(|| self.error("has no NestedEtcd"))
+    }
+
     pub(super) async fn get(&self) -> Result<NestedControlPlane, RuntimeError> {
         Ok(with_timeout(self.api().get(&self.key.name)).await?)
     }

@@ -4,12 +4,14 @@
 //! Pods only through the hosting cluster's API server. Every step can be interrupted and repeated.
 
 mod backup;
+mod ended_access;
 mod location;
 mod migration;
 mod restore_pod;
 mod tunnel;
 
 pub use backup::{Backup, RESTORING};
+pub use ended_access::remove_ended_access;
 pub use location::{Location, component_api};
 pub use migration::{Migration, MigrationStep};
 pub use restore_pod::restore_in_pod;

@@ -2,15 +2,21 @@
 
 use std::os::unix::fs::MetadataExt as _;
 
-use allotment_api::controlplanes::ComponentKind::Etcd;
+use allotment_api::controlplanes::ComponentKind::{ApiServer, ControllerManager, Etcd};
 use allotment_testutil::polling::eventually_within;
-use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::api::core::v1::{ConfigMap, ServiceAccount};
+use k8s_openapi::api::rbac::v1::Role;
 use kube::api::{DeleteParams, PostParams};
 use kube::{Api, ResourceExt as _};
 use serde_json::json;
 
 use super::fixture::{PROGRAM_TIMEOUT, Plane, assets, has_reason, patched, start};
-use crate::harness::{Server, TestEnv, control_plane_pids, create, embedded_only, run, signal, wait_for_deletion};
+use crate::harness::{
+    Server, TestEnv, control_plane_pids, create, create_namespace, embedded_only, run, signal, wait_for_deletion,
+};
+
+/// The name of the objects of an AccessRequest that does not exist.
+const ENDED: &str = "access-0b9d2a54-6f1e-4c3a-9d57-1c2e8f7a6b40";
 
 fn allot(env: &TestEnv, arguments: &[&str]) -> Result<(), String> {
     let output = run(env, arguments);
@@ -26,8 +32,17 @@ async fn reports_full_and_lost_storage_and_restores_a_backup() {
     let small = patched("a", Etcd, json!({"args": ["--quota-backend-bytes=8000000"]}));
     let plane = Plane::create(&env, "a", |kind| if kind == Etcd { small.clone() } else { json!({}) }).await;
     // This client keeps its first kubeconfig throughout.
-    let api = Api::<ConfigMap>::namespaced(plane.ready().await, "kube-system");
+    let cluster = plane.ready().await;
+    let api = Api::<ConfigMap>::namespaced(cluster.clone(), "kube-system");
     create(&api, json!({"metadata": {"name": "saved"}})).await;
+
+    create_namespace(&cluster, "allot-access").await;
+    let accounts = Api::<ServiceAccount>::namespaced(cluster.clone(), "allot-access");
+    create(&accounts, json!({"metadata": {"name": ENDED}})).await;
+    let roles = Api::<Role>::namespaced(cluster, "kube-system");
+    for name in [ENDED, "access-logs"] {
+        create(&roles, json!({"metadata": {"name": name}})).await;
+    }
 
     let [dir, data] = [env.path().join("backup"), env.data()].map(|path| path.display().to_string());
     let backup = || allot(&env, &["cp", "backup", "a", &dir]);
@@ -77,8 +92,19 @@ async fn reports_full_and_lost_storage_and_restores_a_backup() {
     let newest = create(&api, json!({"metadata": {"name": "discarded"}})).await;
     assert!(revision(&newest) > revision(&later));
 
-    let forced = run(&env, &["cp", "restore", &dir, "--data-dir", &data, "--assets", &assets, "--force"]);
-    assert!(forced.status.success() && String::from_utf8_lossy(&forced.stderr).contains("revoked"), "{forced:?}");
+    assert!(accounts.get_opt(ENDED).await.unwrap().is_none());
+    assert!(roles.get_opt(ENDED).await.unwrap().is_none());
+    roles.get("access-logs").await.expect("a user's role stays");
+
+    // A control plane that its user has put to sleep stays asleep.
+    for kind in [ControllerManager, ApiServer, Etcd] {
+        plane.update(kind, json!({"replicas": 0})).await;
+    }
+    restore(&["--force"]).unwrap();
+    for kind in [Etcd, ApiServer, ControllerManager] {
+        plane.component(kind, |status| has_reason(status, "Sleeping")).await;
+        plane.update(kind, json!({"replicas": 1})).await;
+    }
     assert!(eventually_within(PROGRAM_TIMEOUT, async || api.get_opt("discarded").await).await.is_none());
 
     plane.api().delete("a", &DeleteParams::default()).await.unwrap();

@@ -11,7 +11,7 @@ use allotment_framework::ObjectKey;
 use allotment_testutil::polling::eventually_within;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Secret, ServiceAccount};
 use k8s_openapi::api::rbac::v1::ClusterRole;
-use kube::api::{DeleteParams, Patch, PatchParams};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
 
@@ -115,6 +115,8 @@ pub(in crate::controlplanes) async fn serve_a_requested_cluster(env: &TestEnv) {
     assert!(programs.ends_with("allot apiserver allot controller-manager"), "{programs}");
     controllers_work(&cluster).await;
 
+    restore_keeps_only_current_access(env, &user, &cluster).await;
+
     shell(env, "kubectl --kubeconfig dev.kubeconfig delete accessrequests --all");
     eventually_within(PROGRAM_TIMEOUT, async || {
         Some(code(cluster.list_core_api_versions().await)).filter(|it| *it == 401).ok_or("no 401")
@@ -126,6 +128,28 @@ pub(in crate::controlplanes) async fn serve_a_requested_cluster(env: &TestEnv) {
         shell(env, "kubectl get ncp -A -o name").is_empty().then_some(()).ok_or("an NCP remains")
     })
     .await;
+}
+
+/// Restores a backup of the cluster `dev` that predates a revocation and the lowering of a role.
+async fn restore_keeps_only_current_access(env: &TestEnv, user: &str, owner: &Client) {
+    let share = |flags: &str| allot(env, &format!("share cluster dev {flags} {user}"), 0, &[]);
+    let revoked = client_from(&share("--with alice --role cluster-admin --static --write-kubeconfig -")).await;
+    let lowered = client_from(&share("--with bob --role cluster-admin --static --write-kubeconfig -")).await;
+    let [backup, data, programs] = [env.path().join("backup"), env.data(), env.path().join("bin")];
+    allot(env, &format!("cp backup dev {} -n team", backup.display()), 0, &[]);
+    share("--with alice --revoke");
+    share("--with bob --role view --static --write-kubeconfig -");
+
+    let flags = format!("--force --data-dir {} --assets {}", data.display(), programs.display());
+    allot(env, &format!("cp restore {} {flags}", backup.display()), 0, &["removed 1 of the backup's identities"]);
+
+    let secrets = |client: &Client| Api::<Secret>::default_namespaced(client.clone());
+    let all = ListParams::default();
+    eventually_within(PROGRAM_TIMEOUT, async || secrets(owner).list(&all).await).await;
+    assert_eq!(code(secrets(&revoked).list(&all).await), 401);
+    assert_eq!(code(secrets(&lowered).list(&all).await), 403);
+    let maps = Api::<ConfigMap>::default_namespaced(lowered);
+    eventually_within(PROGRAM_TIMEOUT, async || maps.list(&all).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
