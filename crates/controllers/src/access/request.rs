@@ -435,9 +435,9 @@ impl AccessController {
                     self.last_checks().remove(&request.uid().unwrap_or_default());
                     return Ok(Next::Change);
                 }
-                AccessPlan::Unbind { cluster, user, write } => {
+                AccessPlan::Unbind { cluster, users, write } => {
                     if let Some(admin) = self.admin(&cluster).await? {
-                        let unbinding = tokio::time::timeout(CLUSTER_TIMEOUT, released::unbind(&admin.client, &user));
+                        let unbinding = tokio::time::timeout(CLUSTER_TIMEOUT, released::unbind(&admin.client, &users));
                         unbinding.await.map_err(ReconcileError::other)??;
                     }
                     self.executor.apply(&write).await?;

@@ -28,11 +28,11 @@ async fn read_bindings(cluster: &Client) -> Result<Vec<Value>, kube::Error> {
     Ok(bindings)
 }
 
-/// Removes a user from all role bindings. The caller must limit its time, because others can keep adding the user.
-pub(crate) async fn unbind(cluster: &Client, user: &str) -> Result<(), kube::Error> {
+/// Removes users from all role bindings. The caller must limit its time, because others can keep adding them.
+pub(crate) async fn unbind(cluster: &Client, users: &[String]) -> Result<(), kube::Error> {
     loop {
         let bindings = read_bindings(cluster).await?;
-        let Some(plan) = decide_unbinding(user, &bindings) else { return Ok(()) };
+        let Some(plan) = decide_unbinding(users, &bindings) else { return Ok(()) };
         apply(cluster, &plan).await?;
     }
 }

@@ -20,7 +20,7 @@ use super::{AccessObserved, AccessPlan, RemoteObservation};
 use crate::metadata::{self, annotate};
 use crate::requests::RequestIndex;
 use crate::tenancy::Team;
-use crate::write::{Kind, ObjectKey};
+use crate::write::{Kind, ObjectKey, Write};
 
 /// The end of the name of a token that `allot` requests for its own user.
 pub const OWN_TOKEN_SUFFIX: &str = "-token";
@@ -150,20 +150,51 @@ pub(super) fn final_departure_time(index: &RequestIndex, request: &AccessRequest
 }
 
 /// Records that the holder has left, so that an unblock or a new member with their name does not get the access.
-pub(super) fn finish_departure(observed: &AccessObserved<'_>) -> AccessPlan {
+pub(super) fn finish_departure(index: &RequestIndex, observed: &AccessObserved<'_>) -> AccessPlan {
     let request = observed.request;
     let mark = BTreeMap::from([(names::HOLDER_LEFT, Some("true".to_owned()))]);
     let write = annotate(Kind::AccessRequest, &request.metadata, &mark);
 
-    // A personal token has the person's name, so the bindings of that name would apply to its next bearer.
-    let person = request.spec.subject.as_ref().filter(|subject| subject.kind == SubjectKind::User);
-    if let Some(person) = person
-        && let Some(cluster) = active_cluster(request)
-        && matches!(observed.inside, RemoteObservation::Read(_))
-    {
-        return AccessPlan::Unbind { cluster, user: person.name.clone(), write };
+    if !matches!(observed.inside, RemoteObservation::Read(_)) {
+        return AccessPlan::Record(write);
     }
-    AccessPlan::Record(write)
+    unbind_and_record(request, departed_people(index, request), write)
+}
+
+/// Plans the removal of departed people from the cluster's role bindings, and then the write that makes that final.
+///
+/// A personal token has the person's name, so the bindings of that name would apply to its next bearer.
+pub(super) fn unbind_and_record(request: &AccessRequest, users: Vec<String>, write: Write) -> AccessPlan {
+    match active_cluster(request) {
+        Some(cluster) if !users.is_empty() => AccessPlan::Unbind { cluster, users, write },
+        _ => AccessPlan::Record(write),
+    }
+}
+
+/// Returns the people who lose a cluster with the departure of a request's subject.
+fn departed_people(index: &RequestIndex, request: &AccessRequest) -> Vec<String> {
+    let Some(subject) = &request.spec.subject else { return Vec::new() };
+    let mut people = people_of(request, subject);
+    if subject.kind == SubjectKind::User {
+        return people;
+    }
+
+    // The people of a group can also use the cluster by name, or through another group.
+    let cluster = active_cluster(request);
+    for (other, subject) in index.personal_access() {
+        if active_cluster(other) == cluster && check(index, other).is_ok() {
+            let remaining = people_of(other, subject);
+            people.retain(|person| !remaining.contains(person));
+        }
+    }
+    people
+}
+
+fn people_of(request: &AccessRequest, subject: &AccessSubject) -> Vec<String> {
+    if subject.kind == SubjectKind::User {
+        return vec![subject.name.clone()];
+    }
+    SignIns::of(request).unwrap_or_default().into_users()
 }
 
 /// Returns the block of a user in the request's namespace or in that of its target.

@@ -274,13 +274,13 @@ pub enum AccessPlan {
         /// The write that clears the AccessRequest's target annotations.
         write: Write,
     },
-    /// Remove a user from the cluster's role bindings, and then apply the write.
+    /// Remove users from the cluster's role bindings, and then apply the write.
     Unbind {
         /// The Cluster.
         cluster: TargetCluster,
-        /// The user's name.
-        user: String,
-        /// The write that makes the user's departure final.
+        /// The users' names.
+        users: Vec<String>,
+        /// The write that makes their departure final.
         write: Write,
     },
     /// Clear the target annotations after all objects are deleted.

@@ -41,9 +41,10 @@ pub fn released_prefixes(cluster: &Cluster) -> BTreeSet<String> {
     &quarantined(cluster) & &enforced_prefixes(cluster)
 }
 
-/// Plans the removal of a user from role bindings, or returns `None` if none names them.
-pub fn decide_unbinding<'a>(user: &str, bindings: &'a [Value]) -> Option<Revocation<'a>> {
-    let is_user = |subject: &&Value| subject.text("kind") == "User" && subject.text("name") == user;
+/// Plans the removal of users from role bindings, or returns `None` if none names them.
+pub fn decide_unbinding<'a>(users: &[String], bindings: &'a [Value]) -> Option<Revocation<'a>> {
+    let is_user =
+        |subject: &&Value| subject.text("kind") == "User" && users.iter().any(|user| user == subject.text("name"));
 
     let mut plan = Revocation::default();
     for binding in bindings {

@@ -73,6 +73,11 @@ impl SignIns {
         self.0.get(user).map(|sign_in| sign_in.groups.as_slice())
     }
 
+    /// Returns the users, except those whose part a block has ended.
+    pub(super) fn into_users(self) -> Vec<String> {
+        self.0.into_iter().filter(|(_, sign_in)| !sign_in.ended).map(|(user, _)| user).collect()
+    }
+
     fn insert(&mut self, user: &str, sign_in: SignIn) {
         if self.0.len() >= MAX_PEOPLE && !self.0.contains_key(user) {
             // Without its record, a user whose access has ended could join again.
@@ -139,23 +144,27 @@ pub fn has_ended_for(request: &AccessRequest, user: &str) -> bool {
     SignIns::of(request).is_ok_and(|sign_ins| sign_ins.0.get(user).is_some_and(|sign_in| sign_in.ended))
 }
 
-/// Records the blocked users of a group's access, so that an unblock revives none of their tokens and webhooks.
+/// Records the blocked users of a group's access, so that an unblock revives no token, webhook or binding of theirs.
 pub(super) fn mark_blocked_users(index: &RequestIndex, request: &AccessRequest) -> Option<AccessPlan> {
     if request.spec.subject.as_ref()?.kind != SubjectKind::Group {
         return None;
     }
 
-    let recorded = SignIns::of(request).ok()?;
-    let mut marked = recorded.clone();
-    for (user, sign_in) in &mut marked.0 {
-        sign_in.ended |= holders::find_block(index, request, user).is_some();
+    let mut sign_ins = SignIns::of(request).ok()?;
+    let mut blocked = Vec::new();
+    for (user, sign_in) in &mut sign_ins.0 {
+        if !sign_in.ended && holders::find_block(index, request, user).is_some() {
+            sign_in.ended = true;
+            blocked.push(user.clone());
+        }
     }
-    if marked == recorded {
+    if blocked.is_empty() {
         return None;
     }
 
-    let annotations = BTreeMap::from([(names::SIGN_INS, Some(json!(marked).to_string()))]);
-    Some(AccessPlan::Record(annotate(Kind::AccessRequest, &request.metadata, &annotations)))
+    let annotations = BTreeMap::from([(names::SIGN_INS, Some(json!(sign_ins).to_string()))]);
+    let write = annotate(Kind::AccessRequest, &request.metadata, &annotations);
+    Some(holders::unbind_and_record(request, blocked, write))
 }
 
 /// Returns the groups of a request's holder, as far as the platform knows them.

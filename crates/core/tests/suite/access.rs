@@ -3,6 +3,7 @@
 mod api_groups;
 mod default_ceiling;
 mod delegated;
+mod departures;
 mod epochs;
 mod fixture;
 mod lifetimes;

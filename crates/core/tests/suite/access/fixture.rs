@@ -238,7 +238,10 @@ impl Fixture {
                     self.store.apply(&write).expect("no concurrent writes");
                     remote = None;
                 }
-                AccessPlan::Unbind { write, .. } => self.store.apply(&write).map(drop).expect("no concurrent writes"),
+                AccessPlan::Unbind { users, write, .. } => {
+                    self.actions.push(format!("unbind {}", users.join(" ")));
+                    self.store.apply(&write).expect("no concurrent writes");
+                }
                 AccessPlan::Forget(write) => {
                     self.actions.push("forget".to_owned());
                     self.store.apply(&write).expect("no concurrent writes");

@@ -1,0 +1,68 @@
+//! Tests for the role bindings of people who have used a cluster only through a group's access.
+
+use std::sync::Arc;
+
+use allotment_api::names::{LOCAL_FINALIZER, SIGN_INS};
+use allotment_api::requests::UserBlockSpec;
+use allotment_core::write::ObjectKey;
+use serde_json::{Value, json};
+
+use super::fixture::{Fixture, access, cluster_of, fixture, pods};
+
+const GRANTED: (&str, &str) = ("Granted", "Success");
+
+/// Returns a logical cluster that `ann` and `bob` have used through the group `staff`, a member of its team.
+fn shared_with_group() -> Fixture {
+    let mut fixture = fixture();
+    let reference = cluster_of(&fixture, "own");
+    let [namespace, name] = ["namespace", "name"].map(|field| reference[field].as_str().unwrap());
+    let mut cluster = fixture.store.get("Cluster", namespace, name).unwrap().clone();
+    cluster["metadata"]["finalizers"].as_array_mut().unwrap().push(LOCAL_FINALIZER.into());
+    fixture.store.put(cluster);
+    set_members(&mut fixture, json!([{"kind": "Group", "name": "staff", "role": "admin"}]));
+
+    let sign_in = json!({"at": fixture.store.time()});
+    let mut request = share("Group", "staff");
+    request["metadata"]["annotations"] = json!({SIGN_INS: json!({"ann": sign_in, "bob": sign_in}).to_string()});
+    fixture.store.put(request);
+    fixture.expect("team", "staff", GRANTED);
+    fixture
+}
+
+fn share(kind: &str, name: &str) -> Value {
+    let spec = json!({"requestRef": {"name": "own"}, "subject": {"kind": kind, "name": name},
+        "permissions": [{"rules": pods(&["get"])}]});
+    access("team", name, spec)
+}
+
+fn set_members(fixture: &mut Fixture, members: Value) {
+    let project = json!({"metadata": {"name": "team"}, "spec": {"namespace": "team", "members": members}});
+    fixture.scheduler.index.set_team("team", Some(Arc::new(serde_json::from_value(project).unwrap())), true);
+}
+
+fn unbindings(fixture: &Fixture) -> Vec<&str> {
+    fixture.actions.iter().filter_map(|action| action.strip_prefix("unbind ")).collect()
+}
+
+#[test]
+fn block_takes_only_that_person_out_of_the_bindings() {
+    let mut fixture = shared_with_group();
+
+    let block = UserBlockSpec::new("bob", Vec::new());
+    fixture.scheduler.index.set_block(&ObjectKey::new("team", "block"), Some(&block));
+    fixture.expect("team", "staff", GRANTED);
+
+    assert_eq!(unbindings(&fixture), ["bob"]);
+}
+
+#[test]
+fn removal_of_the_group_unbinds_its_people_unless_they_have_other_access() {
+    let mut fixture = shared_with_group();
+    fixture.store.put(share("User", "ann"));
+    fixture.expect("team", "ann", GRANTED);
+
+    set_members(&mut fixture, json!([]));
+    fixture.expect("team", "staff", ("Denied", "NotAllowed"));
+
+    assert_eq!(unbindings(&fixture), ["bob"]);
+}
