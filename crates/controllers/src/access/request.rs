@@ -15,7 +15,7 @@ use allotment_api::requests::{AccessRequest, Cluster, Leftover};
 use allotment_core::access::people::account_users;
 use allotment_core::access::{
     AccessObserved, AccessPlan, Change, DriftCheck, LeftBehind, ObservedSecret, RemoteObservation, RemoteState,
-    TargetCluster, decide_access,
+    TargetCluster, decide_access, is_logical,
 };
 use allotment_framework::{
     ConcurrencyKey, Env, Next, ObjectKey, Operation, Reconcile, ReconcileError, emit_warning, error_chain,
@@ -37,7 +37,7 @@ use crate::moved::cluster_id;
 use crate::providers::external::objects;
 use crate::providers::{AdminAccess, ProviderError, ProviderRegistry};
 use crate::remote::rbac::{self, MANAGER};
-use crate::remote::{PrefixPolicies, released};
+use crate::remote::{PrefixPolicies, authorizer, released};
 use crate::requests::cache::{AccessSecret, RequestsCache, State};
 
 /// Maximum steps per reconcile before yielding to other keys. Granting and revoking need six each.
@@ -304,6 +304,11 @@ impl AccessController {
             return Ok(Observation::Unreachable(None));
         };
         granted?;
+
+        // A logical cluster's authorizer reflects every acknowledged write.
+        if self.cluster(target).is_some_and(|cluster| !is_logical(&cluster)) {
+            authorizer::wait_for_roles(&admin.client, grants).await;
+        }
         Ok(Observation::NotRead)
     }
 

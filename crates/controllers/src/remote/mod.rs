@@ -1,5 +1,6 @@
 //! Operations on target clusters, shared by the access controller, the Cluster controllers and the providers.
 
+pub(crate) mod authorizer;
 pub(crate) mod flow_control;
 pub(crate) mod owned_crds;
 pub(crate) mod owned_webhooks;
