@@ -47,17 +47,26 @@ impl Accounts {
             let invalid = || io::Error::other(format!("{resource} {namespace}/{name} is invalid"));
             let mut object = json::parse(&entry.body()).map_err(|_| invalid())?;
             replace_uids(&mut object, uids.get(tenant).unwrap_or(&BTreeMap::new()));
-            let invitations = object.get_mut("spec").and_then(|spec| spec.get_mut("invitations")?.as_array_mut());
-            for invitation in invitations.filter(|_| is_project(tenant, entry)).into_iter().flatten() {
-                let ended = allotment_machinery::json!({"state": "Ended", "loginDigest": null});
-                *invitation = merge::apply(std::mem::take(invitation), ended);
+
+            if is_project(tenant, entry) {
+                end_invitations(&mut object);
             }
-            let is_token = object.get("type").and_then(Value::as_str) == Some(TOKEN_SECRET_TYPE);
-            if let Some(data) = object.get_mut("data").and_then(Value::as_object_mut).filter(|_| is_token) {
+            if object.text("type") == TOKEN_SECRET_TYPE
+                && let Some(data) = object.get_mut("data").and_then(Value::as_object_mut)
+            {
                 data.remove("token");
             }
+
             object.as_object().and_then(Encoded::of).map(Some).ok_or_else(invalid)
         })
+    }
+}
+
+fn end_invitations(project: &mut Value) {
+    let invitations = project.get_mut("spec").and_then(|spec| spec.get_mut("invitations")?.as_array_mut());
+    for invitation in invitations.into_iter().flatten() {
+        let ended = allotment_machinery::json!({"state": "Ended", "loginDigest": null});
+        *invitation = merge::apply(std::mem::take(invitation), ended);
     }
 }
 
