@@ -262,10 +262,7 @@ impl Replica {
             if let Some(claimed) = claimed {
                 let server = replica.start_server(claimed)?;
                 server.expect_stored_clusters().await?;
-                if let Some(instance) = restored::pending(server.clusters.server().store().as_ref()).await? {
-                    server.clusters.instance().set_restored(instance);
-                }
-                restored::suspend_access(&server.clusters, &options.client).await?;
+                restored::adopt(&server.clusters, &options.client).await?;
                 server.clusters.serve_shared_clusters();
                 replica.external.serve_pods(&server.clusters, &server.tasks);
                 replica.shared = Some(server);
@@ -518,7 +515,10 @@ impl Replica {
         let server = served.as_ref().or(self.shared.as_ref()).ok_or_else(not_running)?;
         self.record_safeguards(client, server).await;
         let clusters = &server.clusters;
-        restored::suspend_access(clusters, client).await?;
+        // A replica on a shared store has done this at its start.
+        if self.shared.is_none() {
+            restored::suspend_access(clusters, client).await?;
+        }
         let controllers = self.external.run_controllers(tasks, client, clusters);
         report_delay("the controllers' caches", controllers.synced()).await;
         if self.shared.is_some() {

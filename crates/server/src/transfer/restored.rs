@@ -30,22 +30,33 @@ pub(crate) async fn publish(store: &dyn Store, platform: &Client) -> Result<()> 
     Ok(())
 }
 
-/// Makes a server enforce the suspension that a restore has begun, if there is one. Call it before accepting connections.
+/// Makes a server enforce the suspension that a restore has begun, if there is one. Call it after [`publish`], and before
+/// accepting connections.
 pub(crate) async fn suspend_access(clusters: &LogicalClusters, platform: &Client) -> Result<()> {
-    let instance = match pending(clusters.server().store().as_ref()).await? {
-        Some(instance) => instance,
-        None => read_instance(platform).await.context("cannot check whether the platform was restored")?,
-    };
-    if instance.is_access_suspended {
-        warn!("{ACCESS_SUSPENDED}");
-    }
-
-    clusters.suspend_restored_access(&instance);
+    let instance = read_instance(platform).await.context("cannot check whether the platform was restored")?;
+    enforce_suspension(clusters, &instance);
     Ok(())
 }
 
+/// Works like [`suspend_access`] for a replica on a shared store, which serves before a leader has called [`publish`].
+pub(crate) async fn adopt(clusters: &LogicalClusters, platform: &Client) -> Result<()> {
+    let Some(instance) = pending(clusters.server().store().as_ref()).await? else {
+        return suspend_access(clusters, platform).await;
+    };
+    enforce_suspension(clusters, &instance);
+    clusters.instance().set_restored(instance);
+    Ok(())
+}
+
+fn enforce_suspension(clusters: &LogicalClusters, instance: &Instance) {
+    if instance.is_access_suspended {
+        warn!("{ACCESS_SUSPENDED}");
+    }
+    clusters.suspend_restored_access(instance);
+}
+
 /// Returns the instance that no server has published yet.
-pub(crate) async fn pending(store: &dyn Store) -> Result<Option<Instance>> {
+async fn pending(store: &dyn Store) -> Result<Option<Instance>> {
     let entry = store.get(&key()).await.context("cannot check whether the store was restored")?;
     entry.map(|entry| Ok(parse_instance(&serde_json::from_slice(&entry.body())?))).transpose()
 }
