@@ -6,14 +6,16 @@ pub(super) mod control_plane;
 pub(crate) mod profile;
 pub(crate) mod shoot;
 
-use allotment_api::requests::{ClusterRequest, ClusterRequestGrant};
+use allotment_api::requests::{AccessRequest, ClusterRequest, ClusterRequestGrant};
+use allotment_client::access::credentials;
 use allotment_client::calls::dry_run::complete_findings;
-use allotment_client::calls::errors;
 use allotment_client::calls::scope::Scope;
 use allotment_client::calls::wait::STARTUP_TIMEOUT;
+use allotment_client::calls::{errors, listing};
 use allotment_client::clusters::summaries::list_sleep_defaults;
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_client::hosts;
+use allotment_core::instance::ACCESS_SUSPENDED;
 use allotment_system::exit::Outcome;
 use allotment_views::request::{GrantLookup, as_text, as_value};
 use anyhow::anyhow;
@@ -66,14 +68,33 @@ pub(super) async fn explain_existing(
     }
     let hosts = hosts::explain(platform, &request).await;
     let purposes = list_sleep_defaults(platform, std::slice::from_ref(&request)).await?;
-    let value = || hosts.add_to_value(as_value(&request, &grant, &purposes));
+    let is_suspended = has_suspended_access(platform, namespace, name).await;
+
+    let value = || {
+        let mut value = hosts.add_to_value(as_value(&request, &grant, &purposes));
+        if is_suspended {
+            value["accessSuspended"] = true.into();
+        }
+        value
+    };
     match format {
         DecisionFormat::Json => output::data(&output::json(&value())?),
         DecisionFormat::Yaml => output::data(&output::yaml(&value())?),
         DecisionFormat::Text | DecisionFormat::Wide => {
             let is_wide = format == DecisionFormat::Wide;
-            let text = as_text(&request, &grant, &purposes, &hosts.advice, is_wide, Timestamp::now());
+            let mut text = as_text(&request, &grant, &purposes, &hosts.advice, is_wide, Timestamp::now());
+            if is_suspended {
+                text += &format!("\n  access     {ACCESS_SUSPENDED}");
+            }
             output::data(&hosts.add_to_text(text))
         }
     }
+}
+
+/// Returns whether a restore has suspended an AccessRequest for the cluster, as far as the user can see them.
+async fn has_suspended_access(platform: &PlatformClient, namespace: &str, cluster: &str) -> bool {
+    let requests = listing::all::<AccessRequest>(platform, Some(namespace)).await.unwrap_or_default();
+    let suspended = requests.iter().filter(|access| credentials::is_suspended(access));
+    let mut targets = suspended.filter_map(|access| access.spec.request_ref.as_ref());
+    targets.any(|target| target.name == cluster && target.namespace.as_deref().unwrap_or(namespace) == namespace)
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use allotment_client::connection::{self, Discovered, PlatformClient, Target};
 use allotment_client::doctor::health_problem;
+use allotment_controllers::instance::read_instance;
 use allotment_processes::assets::Assets;
 use allotment_processes::{control_planes, nodes};
 use allotment_system::daemon::{Daemon, Start, address_change, data_dir_flag, quote_flags, start_command};
@@ -24,6 +25,8 @@ use crate::cli::{Down, ExplainFormat, Logs, Settings, Status};
 use crate::output::{self, note};
 
 pub(super) const LOCAL_NODES_FLAG: &str = "--local-nodes";
+const SUSPENSION_ADVICE: &str = "the platform was restored from a backup; review its access with \
+    `allot confirm-access --dry-run`, and then run `allot confirm-access`";
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs the current `allot up` command again in the background.
@@ -261,7 +264,7 @@ fn take_lines(pending: &mut Vec<u8>, is_last: bool) -> Vec<String> {
 #[derive(Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Report {
-    /// `Ready`, `NotReady` or `Stopped`.
+    /// `Ready`, `NotReady`, `Suspended` or `Stopped`.
     status: &'static str,
     message: Option<String>,
     server: Option<String>,
@@ -292,6 +295,14 @@ pub(super) async fn status(target: &Target, arguments: Status) -> Outcome {
     let platform = discovered.connect().await?;
     report.message = health_problem(&platform).await?;
     report.status = if report.message.is_none() { "Ready" } else { "NotReady" };
+
+    // Only an administrator can read the instance. A suspension already fails the health check of other users.
+    let instance = if report.message.is_none() { read_instance(&platform.client).await.ok() } else { None };
+    if instance.is_some_and(|instance| instance.is_access_suspended) {
+        report.status = "Suspended";
+        report.message = Some(SUSPENSION_ADVICE.to_owned());
+    }
+
     report.server = Some(platform.server);
     report.kubeconfig = Some(platform.kubeconfig);
     report.print(arguments.output)

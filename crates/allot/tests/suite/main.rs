@@ -81,6 +81,7 @@ mod replicas;
 mod requests;
 mod revocation;
 mod rules;
+mod service_accounts;
 mod shares;
 mod snapshots;
 mod steady_state;

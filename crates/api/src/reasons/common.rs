@@ -29,6 +29,8 @@ string_enums! {
         Approved,
         /// AccessRequest: the provider has created the approved access.
         Provided,
+        /// AccessRequest: a restore has suspended the granted access until `allot confirm-access`. Present only when true.
+        Suspended,
         /// Purpose: the number of spare Clusters has reached `spec.warm`.
         SparesReady,
         /// PrivateCloudProfile, NamespacedCloudProfile: the profile was rendered without omitting any entry.

@@ -1,7 +1,7 @@
 //! Waits for an AccessRequest, and builds a kubeconfig from its Secret.
 
 use allotment_api::names::access_secret;
-use allotment_api::reasons::{AccessReason, Verdict};
+use allotment_api::reasons::{AccessReason, ConditionType, Verdict};
 use allotment_api::requests::{AccessRequest, ClusterRequest};
 use allotment_controllers::kubeconfig_fault;
 use allotment_pki::{Kubeconfig, KubeconfigUser};
@@ -101,6 +101,12 @@ pub fn plugin(platform: &PlatformClient, namespace: &str, name: &str) -> anyhow:
 /// Returns whether the Secret holds an OIDC issuer instead of a token.
 pub fn is_oidc(secret: &Secret) -> bool {
     secret.data.as_ref().is_some_and(|data| data.contains_key(access_secret::ISSUER))
+}
+
+/// Returns whether a restore has suspended the access, or holds back its grant.
+pub fn is_suspended(request: &AccessRequest) -> bool {
+    let Some(status) = &request.status else { return false };
+    status.reason == AccessReason::AccessSuspended.as_str() || ConditionType::Suspended.is_true(&status.conditions)
 }
 
 fn readiness(request: &AccessRequest) -> WaitStatus {

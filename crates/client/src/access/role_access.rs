@@ -30,7 +30,6 @@ use crate::calls::dry_run::DryRun;
 use crate::calls::errors;
 use crate::calls::scope::Scope;
 use crate::clusters::request_status;
-use crate::login::Login;
 
 /// AccessRequest annotation: the value of `--ttl`, a slash, and the `spec.ttl` that implements it.
 const REQUESTED_TTL: &str = "allotment.dev/requested-ttl";
@@ -146,9 +145,7 @@ impl RoleAccess<'_> {
                 );
                 return Err(Failure::new(Code::Denied, message));
             }
-            if previous.is_some() {
-                check_not_suspended(scope, &access).await?;
-            }
+            check_not_suspended(scope, &access).await?;
             if self.subject.is_some() {
                 return Ok(Granted { access, grant, secret: None, previous });
             }
@@ -324,15 +321,13 @@ impl RoleAccess<'_> {
 
 /// Fails for access from the backup of a restored platform, whose credentials do not work although it is granted.
 async fn check_not_suspended(scope: &Scope, access: &AccessRequest) -> anyhow::Result<()> {
-    // The platform itself refuses a login meanwhile.
-    if Login::of(&scope.platform).is_some() {
+    if !credentials::is_suspended(access) {
         return Ok(());
     }
-    // Only an administrator can read the instance.
+    // The condition outlasts a confirmation for a moment. Only an administrator can read the instance.
     let Ok(instance) = read_instance(&scope.platform.client).await else { return Ok(()) };
 
-    let is_restored = access.creation_timestamp().is_some_and(|created| instance.predates_restore(created.0));
-    if instance.is_access_suspended && is_restored {
+    if instance.is_access_suspended {
         bail!(
             "AccessRequest {}/{} comes from a backup, and is suspended until you run `allot confirm-access`; to use \
              the cluster before that, share it under a new name",

@@ -72,7 +72,8 @@ pub fn decide_access(index: &RequestIndex, observed: &AccessObserved<'_>) -> Acc
 
     // A write that fails must not keep a blocked user's tokens alive, so the cluster changes first.
     if matches!(plan, AccessPlan::Done { .. }) {
-        return sign_ins::mark_blocked_users(index, request).unwrap_or(plan);
+        let record = sign_ins::mark_blocked_users(index, request);
+        return record.or_else(|| suspension::report_suspension(index, observed)).unwrap_or(plan);
     }
     plan
 }

@@ -13,6 +13,7 @@ use serde_json::json;
 use super::authorize::{Refused, annotation};
 use super::method::delegated_provider;
 use crate::conditions::{self, DesiredCondition};
+use crate::instance::ACCESS_SUSPENDED;
 use crate::metadata::whole_seconds;
 use crate::requests::to_value;
 use crate::write::{Kind, Write, without_nulls, write_status};
@@ -64,7 +65,33 @@ impl Outcome<'_> {
 pub(crate) fn write(request: &AccessRequest, outcome: &Outcome<'_>, now: Timestamp) -> Option<Write> {
     let old = request.status.clone().unwrap_or_default();
     let new = desired(request, &old, outcome, now);
-    if new == old {
+    write_change(request, &old, new, now)
+}
+
+/// Returns the write that adds or removes the condition `Suspended`, if it needs a change.
+pub(crate) fn write_suspension(request: &AccessRequest, is_suspended: bool, now: Timestamp) -> Option<Write> {
+    let old = request.status.as_ref()?;
+    let kind = ConditionType::Suspended;
+    if kind.is_true(&old.conditions) == is_suspended {
+        return None;
+    }
+
+    let mut new = old.clone();
+    new.conditions.retain(|condition| condition.type_ != kind.as_str());
+    if is_suspended {
+        let condition = DesiredCondition::new(kind, true, AccessReason::AccessSuspended.as_str(), ACCESS_SUSPENDED);
+        new.conditions.push(condition.to_condition(&[], request.metadata.generation, now));
+    }
+    write_change(request, old, new, now)
+}
+
+fn write_change(
+    request: &AccessRequest,
+    old: &AccessRequestStatus,
+    new: AccessRequestStatus,
+    now: Timestamp,
+) -> Option<Write> {
+    if new == *old {
         return None;
     }
     let new = AccessRequestStatus { last_reconcile_time: Some(Time(whole_seconds(now))), ..new };
@@ -77,7 +104,7 @@ pub(crate) fn write(request: &AccessRequest, outcome: &Outcome<'_>, now: Timesta
         }),
         None => to_value(&new),
     };
-    write_status(Kind::AccessRequest, &request.metadata, &to_value(&old), &to_value(&new), without_nulls(owned))
+    write_status(Kind::AccessRequest, &request.metadata, &to_value(old), &to_value(&new), without_nulls(owned))
 }
 
 /// Returns whether the platform approved the current generation.
@@ -140,6 +167,9 @@ fn desired(
         desired_conditions.iter().map(|condition| condition.to_condition(&old.conditions, generation, now)).collect();
     if keeps_provided {
         conditions.extend(old.conditions.iter().filter(|condition| is_provider_owned(condition)).cloned());
+    }
+    if granted {
+        conditions.extend(conditions::find(&old.conditions, ConditionType::Suspended).cloned());
     }
     restore_order(&mut conditions, &old.conditions);
     AccessRequestStatus {

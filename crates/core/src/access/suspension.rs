@@ -10,7 +10,7 @@ use allotment_api::requests::AccessRequest;
 use super::authorize::Refused;
 use super::decide::{is_granted, report};
 use super::plan::{AccessObserved, AccessPlan};
-use super::status::Outcome;
+use super::status::{self, Outcome};
 use crate::instance::ACCESS_SUSPENDED;
 use crate::requests::RequestIndex;
 
@@ -44,6 +44,13 @@ pub(super) fn withhold_grants(index: &RequestIndex, observed: &AccessObserved<'_
         | AccessPlan::Approve { .. } => wait_for_confirmation(observed),
         other => other,
     }
+}
+
+/// Plans the status write that shows the start or the end of a granted request's suspension, if one is due.
+pub(super) fn report_suspension(index: &RequestIndex, observed: &AccessObserved<'_>) -> Option<AccessPlan> {
+    let request = observed.request;
+    let is_shown = is_granted(request) && is_suspended(index, request);
+    status::write_suspension(request, is_shown, observed.now).map(AccessPlan::WriteStatus)
 }
 
 /// An administrator can get new access, for example to look into a cluster before the confirmation.

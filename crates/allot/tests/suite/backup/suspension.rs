@@ -2,17 +2,11 @@
 
 use allotment_controllers::instance::read_instance;
 use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::api::authentication::v1::TokenRequest;
-use k8s_openapi::api::core::v1::{Secret, ServiceAccount};
-use k8s_openapi::api::rbac::v1::ClusterRoleBinding;
-use kube::api::PostParams;
-use kube::{Api, Client};
-use serde_json::json;
+use kube::Client;
 
 use super::check;
-use crate::harness::{
-    TestEnv, client, client_from, client_with_token, create, is_external, kube_apiserver_in_soak, until, wait_for,
-};
+use crate::harness::{TestEnv, client, client_from, client_with_token, is_external, kube_apiserver_in_soak, until};
+use crate::service_accounts::{create_token_secret, read_token, request_token};
 use crate::teams::{Fixture, read_once_served};
 
 const ADVICE: &str = "ask them to run `allot confirm-access`";
@@ -27,27 +21,6 @@ async fn assert_suspended(credentials: &[&Client]) {
     }
 }
 
-/// Creates a ServiceAccount with `cluster-admin`, and returns clients with its bound token and with its token Secret.
-async fn add_robot(kubeconfig: &str) -> [Client; 2] {
-    let cluster = client_from(kubeconfig).await;
-    let accounts = Api::<ServiceAccount>::default_namespaced(cluster.clone());
-    create(&accounts, json!({"metadata": {"name": "robot"}})).await;
-    let binding = json!({"metadata": {"name": "robot"}, "roleRef": {"kind": "ClusterRole", "name": "cluster-admin"},
-        "subjects": [{"kind": "ServiceAccount", "namespace": "default", "name": "robot"}]});
-    create(&Api::<ClusterRoleBinding>::all(cluster.clone()), binding).await;
-
-    let response = accounts.create_token_request("robot", &PostParams::default(), &TokenRequest::default()).await;
-    let bound = response.expect("a token").status.and_then(|status| status.token).expect("a token");
-
-    let secrets = Api::<Secret>::default_namespaced(cluster);
-    let metadata = json!({"name": "robot", "annotations": {"kubernetes.io/service-account.name": "robot"}});
-    create(&secrets, json!({"metadata": metadata, "type": "kubernetes.io/service-account-token"})).await;
-    let token_of = |secret: &Secret| String::from_utf8(secret.data.as_ref()?.get("token")?.0.clone()).ok();
-    let stored = token_of(&wait_for(&secrets, "robot", |secret| token_of(secret).is_some()).await).expect("a token");
-
-    [client_with_token(kubeconfig, &bound).await, client_with_token(kubeconfig, &stored).await]
-}
-
 /// Waits until a new object counts as newer than the restore, because its creation time has whole seconds.
 async fn leave_the_second_of_the_restore(env: &TestEnv) {
     let instance = read_instance(&client(&env.kubeconfig()).await).await.expect("the instance");
@@ -60,13 +33,15 @@ async fn restored_access_is_suspended_until_it_is_confirmed_or_struck() {
     kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
     let jane = fixture.member("jane", "--team shop");
-    let own = jane.can("create cluster dev --static --write-kubeconfig -", "");
+    let kubeconfig = jane.can("create cluster dev --static --write-kubeconfig -", "");
     let share = |name: &str| jane.can(&format!("share cluster dev --with {name} --static --write-kubeconfig -"), "");
     let alice = client_from(&share("alice")).await;
     let bob = client_from(&share("bob")).await;
     let omar = fixture.member("omar", "--team shop").connect("dev --static").await;
-    let [bound, stored] = add_robot(&own).await;
-    let own = client_from(&own).await;
+    let own = client_from(&kubeconfig).await;
+    create_token_secret(&own).await;
+    let bound = client_with_token(&kubeconfig, &request_token(&own).await).await;
+    let stored = client_with_token(&kubeconfig, &read_token(&own, "").await).await;
     let credentials = [&alice, &omar, &bob, &own, &bound, &stored];
 
     fixture.operate("backup saved --data-dir data", "Wrote");
@@ -79,6 +54,10 @@ async fn restored_access_is_suspended_until_it_is_confirmed_or_struck() {
     assert_suspended(&credentials).await;
     fixture.person("jane").sees("create cluster other", ADVICE).await;
     check(&fixture.env, "doctor", 1, "allot confirm-access");
+    check(&fixture.env, "status", 1, "allot confirm-access");
+    fixture.person("jane").cannot("status", ADVICE);
+    fixture.operate_until("explain accessrequest dev.bob -n garden-shop", 0, ADVICE).await;
+    fixture.operate("explain cluster dev -n garden-shop", ADVICE);
 
     check(&fixture.env, "share cluster dev -n garden-shop --with bob --static", 1, "comes from a backup");
 
@@ -102,6 +81,7 @@ async fn restored_access_is_suspended_until_it_is_confirmed_or_struck() {
 
     let listed = fixture.operate("confirm-access", "Confirmed");
     assert!(listed.contains("garden-shop/dev.bob") && !listed.contains("omar"), "{listed}");
+    fixture.operate("status", "Ready");
     let mut codes = Vec::new();
     for credential in credentials {
         codes.push(read_once_served(credential).await);

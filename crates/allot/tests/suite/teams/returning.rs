@@ -3,7 +3,7 @@
 //! To add a way, add a variant of [`Way`], its arm in [`Case::come_back`], and its entry in [`WAYS`]. A restore comes
 //! last, because it replaces the platform.
 
-use k8s_openapi::api::core::v1::{ConfigMap, Secret, ServiceAccount};
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use k8s_openapi::api::rbac::v1::RoleBinding;
 use kube::api::PostParams;
 use kube::config::Kubeconfig;
@@ -16,9 +16,10 @@ use super::issuers::start_trusting;
 use super::leaving::install_webhook;
 use super::{Fixture, Person, arguments_of, job_access, read, read_once_served, wait_for_rejection};
 use crate::harness::{
-    TestEnv, allot, client, client_from, client_with_token, code, create, eventually, kube_apiserver_in_soak, wait_for,
+    TestEnv, allot, client, client_from, client_with_token, code, create, eventually, kube_apiserver_in_soak,
 };
 use crate::login::Issuer;
+use crate::service_accounts::{create_token_secret, read_token, request_token};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Way {
@@ -356,34 +357,6 @@ fn plugin_arguments(kubeconfig: &str) -> Option<Vec<String>> {
 fn token_from_plugin(printed: &[u8]) -> Option<String> {
     let credential: Value = serde_json::from_slice(printed).ok()?;
     credential["status"]["token"].as_str().map(str::to_owned)
-}
-
-/// Creates the account `theirs`, which can read ConfigMaps, and its token Secret.
-async fn create_token_secret(cluster: &Client) {
-    create(&Api::<ServiceAccount>::default_namespaced(cluster.clone()), json!({"metadata": {"name": "theirs"}})).await;
-    let binding = json!({"metadata": {"name": "theirs"},
-        "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "view"},
-        "subjects": [{"kind": "ServiceAccount", "name": "theirs", "namespace": "default"}]});
-    create(&Api::<RoleBinding>::default_namespaced(cluster.clone()), binding).await;
-
-    let metadata = json!({"name": "theirs", "annotations": {"kubernetes.io/service-account.name": "theirs"}});
-    let secret = json!({"metadata": metadata, "type": "kubernetes.io/service-account-token"});
-    create(&Api::<Secret>::default_namespaced(cluster.clone()), secret).await;
-}
-
-/// Waits until the token Secret has a token other than `old`, and returns it.
-async fn read_token(cluster: &Client, old: &str) -> String {
-    let token_of = |secret: &Secret| String::from_utf8(secret.data.as_ref()?.get("token")?.0.clone()).ok();
-    let secrets = Api::<Secret>::default_namespaced(cluster.clone());
-    let secret = wait_for(&secrets, "theirs", |secret| token_of(secret).is_some_and(|token| token != old)).await;
-    token_of(&secret).expect("a token")
-}
-
-async fn request_token(cluster: &Client) -> String {
-    let accounts = Api::<ServiceAccount>::default_namespaced(cluster.clone());
-    let request = serde_json::from_value(json!({"spec": {"audiences": []}})).expect("a request");
-    let created = accounts.create_token_request("theirs", &PostParams::default(), &request).await;
-    created.expect("a token").status.and_then(|status| status.token).expect("a token")
 }
 
 async fn expect_webhook(cluster: &Client, expected: Webhook, context: &str) {

@@ -62,3 +62,14 @@ fn only_an_administrator_gets_new_access() {
         fixture.expect("team", &name, expected);
     }
 }
+
+#[test]
+fn granted_request_has_a_condition_until_the_confirmation() {
+    let (mut fixture, _) = restored();
+    let status = fixture.expect("team", "old", GRANTED);
+    assert_eq!(status["conditions"][1]["type"], "Suspended", "{status}");
+
+    fixture.scheduler.index.set_access_suspended(false);
+    let status = fixture.expect("team", "old", GRANTED);
+    assert_eq!(status["conditions"][1], Value::Null, "{status}");
+}
