@@ -16,6 +16,7 @@ use kube::api::{ListParams, Patch};
 use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
 
+use super::running_pod::RunningPod;
 use super::{Workload, check};
 use crate::existing::apply_example;
 use crate::external_providers::{create_provider, provider_dir};
@@ -209,7 +210,8 @@ async fn every_restore_needs_its_own_takeover() {
     kube_apiserver_in_soak!();
     let env = TestEnv::new();
     let server = Server::start(&env).await;
-    let _target = Target::add_to(&env).await;
+    let target = Target::add_to(&env).await;
+    let pod = RunningPod::start(&env, &target.client).await;
     server.interrupt().await;
     check(&env, "store repair --restored --yes --data-dir data", 0, "run `allot take-over`");
     let mut server = Server::start(&env).await;
@@ -226,6 +228,10 @@ async fn every_restore_needs_its_own_takeover() {
         server = Server::start(&env).await;
         wait_for_state(&env, state).await;
         assert_ne!(instance_id(&env).await, before);
+
+        if state == HOLDS {
+            pod.expect_spared(&env).await;
+        }
     }
 }
 
