@@ -37,6 +37,9 @@ pub const NETWORK_POLICIES: &str = "virtual.allotment.dev/network-policies";
 /// Label on the Service and the EndpointSlice that stand for a [`SharedService`] in a virtual cluster.
 pub const SHARED_SERVICE: &str = "virtual.allotment.dev/shared-service";
 
+/// Annotation on an owner's host: `true` accepts that the next withdrawal of freedoms stops Pods. The platform removes
+/// it once the host serves tenants.
+pub const STOP_PODS: &str = "virtual.allotment.dev/stop-pods";
 /// Annotation on a virtual Cluster whose request is deleted: `true` if it has a volume, and otherwise `false`.
 pub const HAS_VOLUMES: &str = "virtual.allotment.dev/has-volumes";
 /// Annotation on a virtual Cluster: the URLs of its published objects, separated by spaces.

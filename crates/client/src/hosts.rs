@@ -7,7 +7,6 @@ pub mod nearby;
 pub mod opening;
 mod platform_address;
 mod snapshot_data;
-mod stopping;
 mod survey;
 mod target;
 mod traffic;

@@ -2,12 +2,23 @@
 
 use std::sync::Arc;
 
+use allotment_api::hosts::Freedom;
 use allotment_store::{Store, StoreError, Tenant};
-use allotment_workloads::Kind;
+use allotment_workloads::{Kind, Object, is_finished};
 
+use crate::policy::registry::registry_image;
 use crate::replica::{Sources, parse};
 use crate::translate::claim_deletion::has_data;
-use crate::translate::stop::describe_running_work;
+use crate::translate::stop::{describe_running_work, is_stopped};
+use crate::views::Pod;
+
+/// A Pod that stops if its host withdraws a freedom.
+#[derive(Debug)]
+pub struct StoppedPod {
+    /// `NAMESPACE/NAME` in the virtual cluster.
+    pub name: String,
+    pub freedom: Freedom,
+}
 
 /// Returns `NAMESPACE/NAME` for each claim that has a volume.
 ///
@@ -25,4 +36,60 @@ pub async fn claims_with_data(store: Arc<dyn Store>, tenant: &Tenant) -> Result<
 /// Fails if the store cannot be read.
 pub async fn find_running_work(store: Arc<dyn Store>, tenant: &Tenant) -> Result<Option<String>, StoreError> {
     Sources(store).find_map(tenant, Kind::Pod, describe_running_work).await
+}
+
+/// Returns the Pods that would stop if the cluster lost these freedoms.
+///
+/// # Errors
+/// Fails if the store cannot be read.
+pub async fn pods_stopped_by(
+    store: Arc<dyn Store>,
+    tenant: &Tenant,
+    withdrawn: &[Freedom],
+) -> Result<Vec<StoppedPod>, StoreError> {
+    let entries = Sources(store).entries(tenant, Kind::Pod, None).await?;
+
+    let mut stopped = Vec::new();
+    for pod in entries.iter().filter_map(|entry| parse(&entry.body())) {
+        if let Some(&freedom) = withdrawn.iter().find(|freedom| stops_without(&pod, **freedom)) {
+            stopped.push(StoppedPod { name: format!("{}/{}", pod.namespace(), pod.name()), freedom });
+        }
+    }
+    Ok(stopped)
+}
+
+fn stops_without(pod: &Object, freedom: Freedom) -> bool {
+    if is_finished(pod) || is_stopped(pod) || pod.is_terminating() {
+        return false;
+    }
+
+    match freedom {
+        Freedom::Mounts => Pod(pod).volumes().any(|volume| volume.host_path().is_some()),
+        Freedom::Registry => registry_image(Pod(pod)).is_some(),
+        Freedom::HostNames | Freedom::NodePorts | Freedom::Machine | Freedom::NoQuota | Freedom::PublishedNames => {
+            false
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::translate::tests::object;
+
+    #[test]
+    fn only_an_active_pod_stops_without_the_freedom_that_it_uses() {
+        let mounted = "spec: {volumes: [{name: src, hostPath: {path: /src}}]}";
+        for (pod, expected) in [
+            ("spec: {containers: [{name: main, image: web}]}", None),
+            ("spec: {initContainers: [{name: main, image: 'localhost:5001/web'}]}", Some(Freedom::Registry)),
+            (mounted, Some(Freedom::Mounts)),
+            (&format!("{mounted}, status: {{phase: Succeeded}}"), None),
+            (&format!("{mounted}, status: {{phase: Pending, reason: Sleeping}}"), None),
+        ] {
+            let parsed = object(Kind::Pod, pod);
+            let found = Freedom::ALL.iter().copied().find(|freedom| stops_without(&parsed, *freedom));
+            assert_eq!(found, expected, "{pod}");
+        }
+    }
 }

@@ -2,7 +2,7 @@
 
 mod node_ports;
 
-use allotment_api::hosts::{Freedom, GROUP, HostConfig, OwnerSettings};
+use allotment_api::hosts::{Freedom, GROUP, HostConfig, OwnerSettings, STOP_PODS};
 use allotment_api::requests::{AccessPolicy, AccessRequest, ClusterRequest};
 use allotment_core::nodes::MACHINE_ADDRESS;
 use allotment_testkit::simulated_node::SimulatedNode;
@@ -191,7 +191,7 @@ async fn opening_needs_yes_only_if_a_pod_would_stop_and_names_the_pod_that_delay
     })
     .await;
 
-    let listed = "withdraws:\n  default/pushed in cluster dev (registry)\nNothing was changed";
+    let listed = "stop the Pods default/pushed in cluster dev (registry); to stop them, add --yes";
     for line in [
         "share cluster dev --with bob",
         "share cluster dev --user bob --keep mounts",
@@ -202,6 +202,23 @@ async fn opening_needs_yes_only_if_a_pod_would_stop_and_names_the_pod_that_delay
     ] {
         platform.operate_until(line, 1, listed).await;
     }
+
+    // The console and kubectl get the same protection.
+    let policy = json!({"metadata": {"name": "ops"}, "spec": {"from": [{"namespace": "ops"}]}});
+    let policy: AccessPolicy = serde_json::from_value(policy).expect("a policy");
+    let policies = Api::<AccessPolicy>::default_namespaced(laptop.admin.clone());
+    let denial = policies.create(&PostParams::default(), &policy).await.expect_err("a denial").to_string();
+    assert!(denial.contains(listed), "{denial}");
+    let open = Patch::Merge(json!({"spec": {"owner": {"servesTenants": true}}}));
+    assert_eq!(code(laptop.hosts.patch("lab", &PatchParams::default(), &open).await), 422);
+
+    // The annotation accepts the loss. A command without `--yes` does not rely on it.
+    let accept = Patch::Merge(json!({"metadata": {"annotations": {STOP_PODS: "true"}}}));
+    laptop.hosts.patch("lab", &PatchParams::default(), &accept).await.expect("the host exists");
+    let dry_run = PostParams { dry_run: true, ..PostParams::default() };
+    policies.create(&dry_run, &policy).await.expect("the policy is admitted");
+    platform.operate_until("share cluster dev --with bob", 1, listed).await;
+
     let owner = laptop.hosts.get("lab").await.expect("the host").spec.owner;
     assert_eq!(owner, Some(OwnerSettings::default()));
     platform.operate("share cluster dev --with bob --keep registry", "Shared");
@@ -213,6 +230,7 @@ async fn opening_needs_yes_only_if_a_pod_would_stop_and_names_the_pod_that_delay
     platform.operate_until("share cluster dev --with eve --keep none", 1, listed).await;
     platform.operate("share cluster dev --with bob --keep none --yes", "Shared");
     laptop.wait_for_freedoms("Withdrawing").await;
+    wait_for(&laptop.hosts, "lab", |host| !host.annotations().contains_key(STOP_PODS)).await;
     platform.operate_until("share cluster dev --with eve --timeout 2s", 1, "Pod default/pushed of Cluster").await;
 }
 

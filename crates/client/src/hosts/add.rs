@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use allotment_api::hosts::{Freedom, GROUP, HostConfig, HostConfigSpec, PACKAGE, ResourcePolicy};
+use allotment_api::hosts::{Freedom, GROUP, HostConfig, HostConfigSpec, PACKAGE, ResourcePolicy, STOP_PODS};
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::requests::{Cluster, ClusterProvider, ClusterProviderSpec, ObjectRef};
 use allotment_api::traits::{ADMINISTRATORS_ONLY, DOMAIN_PREFIX};
@@ -24,7 +24,6 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
 use super::opening::withdrawal_status;
-use super::stopping::ensure_stops_nothing;
 use super::survey::Survey;
 use super::target::{HostTarget, cluster_uid};
 use super::traffic::Traffic;
@@ -86,6 +85,16 @@ impl Settings {
     /// Returns whether the settings open an owner's host to tenants. `allow_unisolated` asks for all users.
     pub fn serves_tenants(&self) -> bool {
         self.owner_only.map_or(self.allow_unisolated == Some(true), |is_owner_only| !is_owner_only)
+    }
+
+    /// Returns whether the user accepts that this write stops Pods. `--yes` also answers other questions, and must
+    /// not apply to a later withdrawal.
+    fn accepts_stopped_pods(&self, existing: Option<&HostConfig>) -> bool {
+        let Some(owner) = existing.and_then(|host| host.spec.owner.as_ref()) else { return false };
+        if !self.stops_pods || self.owner_only == Some(true) {
+            return false;
+        }
+        if owner.serves_tenants { self.keep.is_some() } else { self.serves_tenants() }
     }
 
     /// Adds the changes of `spec.owner` to a merge patch of the spec.
@@ -200,9 +209,6 @@ impl Addition<'_> {
         );
         if let Some(existing) = existing {
             traffic.confirm(&scope.platform, existing, &desired).await?;
-            if let Some(owner) = desired.spec.owner.as_ref().filter(|_| !self.settings.stops_pods) {
-                ensure_stops_nothing(&scope.platform, existing, owner).await?;
-            }
         }
         let provider = &desired.spec.provider_ref;
         let providers = Api::<ClusterProvider>::all(scope.platform.client.clone());
@@ -258,7 +264,9 @@ impl Addition<'_> {
         host_uid: Option<String>,
         dry_run: bool,
     ) -> anyhow::Result<HostConfig> {
-        let metadata = json!({"annotations": {CLUSTER_UID: host_uid}, "labels": self.settings.labels});
+        let stop_pods = self.settings.accepts_stopped_pods(existing).then_some("true");
+        let annotations = json!({CLUSTER_UID: host_uid, STOP_PODS: stop_pods});
+        let metadata = json!({"annotations": annotations, "labels": self.settings.labels});
         let patch = json!({"metadata": metadata, "spec": spec});
         let written = if existing.is_some() {
             let params = PatchParams { dry_run, field_manager: post_params().field_manager, ..PatchParams::default() };
@@ -357,14 +365,14 @@ impl Addition<'_> {
         let check = |host: &HostConfig| {
             let summary = HostSummary::new(host);
             let pending = summary.checks.iter().chain([&summary.ready]).find(|check| check.passed.is_none());
-            let pending = pending.filter(|_| !summary.is_checked());
-            if pending.is_none() && summary.failure().is_none() {
-                return withdrawal_status(host);
-            }
-            pending.map_or(WaitStatus::Done, |Check { name, message, .. }| {
+            if !summary.is_checked()
+                && let Some(Check { name, message, .. }) = pending
+            {
                 let separator = if message.is_empty() { "" } else { ": " };
-                WaitStatus::Pending(format!("waiting for the check {name}{separator}{message}"))
-            })
+                return WaitStatus::Pending(format!("waiting for the check {name}{separator}{message}"));
+            }
+
+            if summary.failure().is_some() { WaitStatus::Done } else { withdrawal_status(host) }
         };
         until(api, self.name, scope.deadline(), check).await.map_err(|failure| {
             anyhow!(
@@ -431,10 +439,7 @@ async fn stored_uid(planes: &Scope, host: &HostConfig) -> anyhow::Result<Option<
 }
 
 /// Returns a host's Secret, with a client if it holds a usable kubeconfig.
-pub(super) async fn stored_client(
-    planes: &Scope,
-    host: &HostConfig,
-) -> anyhow::Result<Option<(Secret, Option<Client>)>> {
+async fn stored_client(planes: &Scope, host: &HostConfig) -> anyhow::Result<Option<(Secret, Option<Client>)>> {
     let Some((name, key)) = host_role::secret_of(host) else { return Ok(None) };
     let Some(secret) = planes.get::<Secret>(&name).await? else { return Ok(None) };
     let bytes = secret.data.as_ref().and_then(|data| data.get(key));

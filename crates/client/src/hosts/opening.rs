@@ -5,7 +5,7 @@
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use allotment_api::hosts::{Freedom, HostConfig, OwnerSettings};
+use allotment_api::hosts::{Freedom, HostConfig, OwnerSettings, STOP_PODS};
 use allotment_api::requests::{Cluster, ClusterRequest, ObjectRef};
 use allotment_controllers::providers::host_name;
 use allotment_core::requests::is_closed_to_others;
@@ -15,11 +15,10 @@ use allotment_views::host_freedoms::{Exposure, InUse};
 use anyhow::ensure;
 use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, ResourceExt as _};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::add::new_spec;
 use super::failed;
-use super::stopping::ensure_stops_nothing;
 use super::traffic::ensure_publishes_nothing;
 use crate::calls::errors;
 use crate::calls::listing::PAGE_SIZE;
@@ -42,7 +41,7 @@ pub struct Opening {
 impl Opening {
     /// Prints what the hosts would expose, and stores the freedoms to keep. Call it before another person gets access.
     ///
-    /// Unless `stops_pods` is set, it fails without a change if the withdrawal would stop a Pod.
+    /// Unless `stops_pods` is set, the platform rejects that access if the withdrawal would stop a Pod.
     pub async fn announce(
         platform: &PlatformClient,
         keep: Option<&[Freedom]>,
@@ -56,29 +55,25 @@ impl Opening {
         if let Some(keep) = keep {
             for host in &hosts {
                 check_kept(platform, host, keep).await?;
+
+                // A command that the platform will reject must not leave its freedoms behind.
+                let mut opened = render_patch(host, Some(keep), stops_pods);
+                opened["spec"]["owner"]["servesTenants"] = json!(true);
+                patch(platform, host, &opened, true).await?;
             }
-        }
-        if !stops_pods {
-            for host in &hosts {
-                ensure_stops_nothing(platform, host, &opened(host, keep)).await?;
-            }
+        } else {
+            hosts.retain(|host| host.spec.serves_only_owner());
         }
 
-        let api = Api::<HostConfig>::all(platform.client.clone());
-        let params = PatchParams { field_manager: post_params().field_manager, ..PatchParams::default() };
-        let mut announced = Vec::new();
         for host in &mut hosts {
-            let name = host.name_any();
-            if let Some(keep) = keep {
-                let patch = json!({"metadata": {"uid": host.uid()}, "spec": {"owner": {"keep": keep}}});
-                *host = api.patch(&name, &params, &Patch::Merge(patch)).await.map_err(|error| failed(&name, &error))?;
+            // An earlier command that has failed can have left the annotation.
+            let has_accepted = host.annotations().contains_key(STOP_PODS);
+            if keep.is_some() || stops_pods != has_accepted {
+                *host = patch(platform, host, &render_patch(host, keep, stops_pods), false).await?;
             }
-            if host.spec.serves_only_owner() || keep.is_some() {
-                platform.note(&format!("{}\n", exposure(platform, host).await.render()));
-                announced.push(name);
-            }
+            platform.note(&format!("{}\n", exposure(platform, host).await.render()));
         }
-        Ok(Opening { hosts: announced })
+        Ok(Opening { hosts: hosts.iter().map(HostConfig::name_any).collect() })
     }
 
     /// Waits until the withdrawal has taken effect. The platform holds the access back until then, so a delay only
@@ -108,14 +103,26 @@ impl Opening {
     }
 }
 
-/// Returns the settings that a host has once it serves tenants.
-fn opened(host: &HostConfig, keep: Option<&[Freedom]>) -> OwnerSettings {
-    let mut owner = host.spec.owner.clone().unwrap_or_default();
-    owner.serves_tenants = true;
+/// Returns the merge patch that records the owner's choices for the withdrawal.
+fn render_patch(host: &HostConfig, keep: Option<&[Freedom]>, stops_pods: bool) -> Value {
+    let annotations = json!({STOP_PODS: stops_pods.then_some("true")});
+    let mut patch = json!({"metadata": {"uid": host.uid(), "annotations": annotations}});
     if let Some(keep) = keep {
-        owner.keep = keep.to_vec();
+        patch["spec"]["owner"]["keep"] = json!(keep);
     }
-    owner
+    patch
+}
+
+async fn patch(
+    platform: &PlatformClient,
+    host: &HostConfig,
+    patch: &Value,
+    dry_run: bool,
+) -> anyhow::Result<HostConfig> {
+    let name = host.name_any();
+    let params = PatchParams { dry_run, field_manager: post_params().field_manager, ..PatchParams::default() };
+    let patched = Api::all(platform.client.clone()).patch(&name, &params, &Patch::Merge(patch)).await;
+    patched.map_err(|error| failed(&name, &error))
 }
 
 /// Fails if `keep` gives a freedom back to a host that serves tenants, and so publishes inactive objects.

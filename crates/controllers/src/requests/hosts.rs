@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use allotment_api::hosts::HostConfig;
+use allotment_api::hosts::{HostConfig, STOP_PODS};
 use allotment_api::reasons::{EventReason, HostReason};
 use allotment_core::dependents::blocked_message;
 use allotment_core::metadata::{has_finalizer, is_forced};
@@ -90,6 +90,12 @@ impl Reconcile for HostProtection {
             _ => {}
         }
         self.open_if_needed(&mut desired).await?;
+        // The owner has accepted one withdrawal. A later one can stop other Pods.
+        if !desired.spec.serves_only_owner()
+            && let Some(annotations) = &mut desired.metadata.annotations
+        {
+            annotations.remove(STOP_PODS);
+        }
         if let Some(update) = Operation::update(&*host, &desired)? {
             self.executor.write::<HostConfig>(key, &update).await?;
         }

@@ -51,6 +51,7 @@ pub(crate) mod tenancy;
 pub(crate) mod undeletes;
 pub(crate) mod upgrades;
 pub(crate) mod user_blocks;
+mod withdrawals;
 
 pub(crate) use bundled_roles::{BundledRoles, INSTALLED_BY};
 pub(crate) use chain::Chain;
