@@ -43,7 +43,7 @@ pub(crate) async fn take(admin: &Client, namespace: &str) {
 /// Makes all new clusters of the Purpose `mcp` copies of that snapshot.
 pub(crate) async fn use_by_default(admin: &Client, namespace: &str) {
     let admin = User(admin.clone());
-    let patch = json!({"spec": {"snapshotRef": {"namespace": namespace, "name": "golden"}}});
+    let patch = json!({"spec": {"snapshotRef": {"namespace": namespace, "name": "golden"}, "allowedNamespaces": {}}});
     let purpose = admin.can(Merge(patch), &object("Purpose", "mcp", json!({}))).await;
     admin.wait_for(&purpose, |it| it["status"]["observedGeneration"] == purpose["metadata"]["generation"]).await;
 }
@@ -189,6 +189,9 @@ async fn check_other_teams(env: &TestEnv, admin: &User) -> Value {
     guest.wait_for_reason(&guest.can(Create, &request).await, "Ready", "ClusterReady").await;
     guest.can(Create, &purpose).await;
     let inherited = guest.can(Create, &object("ClusterRequest", "other/inherited", json!({"purposes": ["ci"]}))).await;
+    // The snapshot's Secrets stay in its namespace, unless the Purpose selects others.
+    guest.wait_for(&inherited, |it| it["status"]["reason"] == "NamespaceNotAllowed").await;
+    admin.can(Merge(json!({"spec": {"allowedNamespaces": {}}})), &purpose).await;
     guest.wait_for_reason(&inherited, "Ready", "ClusterReady").await;
     guest.cannot(Create, &cluster, &["spec.kubernetes.version", "must be \"1.35."]).await;
     let golden = admin.can(Get, &snapshot("team/golden", "base")).await;
@@ -250,7 +253,8 @@ async fn spare_copies_give_no_owner_more_than_its_share() {
         source.can(Create, &binding).await;
     }
     take(&admin.0, "default").await;
-    let spec = json!({"dedicated": true, "warm": 1, "snapshotRef": {"namespace": "default", "name": "golden"}});
+    let spec = json!({"dedicated": true, "warm": 1, "allowedNamespaces": {},
+        "snapshotRef": {"namespace": "default", "name": "golden"}});
     admin.can(Create, &object("Purpose", "copies", spec)).await;
 
     let is_ready =

@@ -56,7 +56,8 @@ pub struct PurposeSpec {
     /// `1Gi`. Defaults to `--tenant-max-bytes`. If a Cluster has several Purposes, the lowest value applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant_max_bytes: Option<Amount>,
-    /// Selects the namespaces that can request this Purpose. If unset, all namespaces can.
+    /// Selects the namespaces that can request this Purpose. If unset, all namespaces can, or with `snapshotRef` only
+    /// the snapshot's namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allowed_namespaces: Option<LabelSelector>,
     /// Preferred profiles in order, as `profile` or `provider/profile`. Unlisted profiles rank last.

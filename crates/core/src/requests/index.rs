@@ -409,9 +409,13 @@ impl RequestIndex {
 
     /// Returns whether the Purpose allows requests from the namespace.
     pub(crate) fn namespace_allowed(&self, namespace: &str, purpose: &PurposeSpec) -> bool {
-        let no_labels = BTreeMap::new();
-        let labels = self.namespaces.get(namespace).unwrap_or(&no_labels);
-        purpose.allowed_namespaces.as_ref().is_none_or(|selector| selects(selector, labels))
+        if let Some(selector) = &purpose.allowed_namespaces {
+            let no_labels = BTreeMap::new();
+            return selects(selector, self.namespaces.get(namespace).unwrap_or(&no_labels));
+        }
+
+        // Every copy has the snapshot's Secrets, so only the Purpose's author can give them to other namespaces.
+        purpose.snapshot_ref.as_ref().is_none_or(|snapshot| snapshot.namespace.as_deref() == Some(namespace))
     }
 
     /// Returns whether the profile's restrictions select the namespace. They deny a namespace that is not cached yet,

@@ -93,6 +93,16 @@ pub fn counts_against(
     namespace == purpose.namespace.as_deref().unwrap_or(names::CLUSTERS_NAMESPACE) || selects(allowed, labels)
 }
 
+/// Returns the selector of a Purpose that does not allow all namespaces.
+fn describe_allowed_namespaces(purpose: &PurposeSpec) -> String {
+    if let Some(selector) = &purpose.allowed_namespaces {
+        return format_selector(selector);
+    }
+
+    let namespace = purpose.snapshot_ref.as_ref().and_then(|snapshot| snapshot.namespace.as_deref());
+    format!("kubernetes.io/metadata.name={}", namespace.unwrap_or_default())
+}
+
 impl RequestIndex {
     /// Merges the request with its Purposes. Fails if a Purpose is missing or not allowed, if traits conflict, or
     /// if its ClusterSnapshot cannot be copied.
@@ -112,8 +122,7 @@ impl RequestIndex {
         let purposes: Vec<(&str, &PurposeSpec)> =
             named().filter_map(|(name, purpose)| purpose.map(|purpose| (name, purpose))).collect();
         let forbidden = || purposes.iter().filter(|(_, purpose)| !self.namespace_allowed(namespace, purpose));
-        let selectors: Vec<String> =
-            forbidden().filter_map(|(_, purpose)| purpose.allowed_namespaces.as_ref()).map(format_selector).collect();
+        let selectors: Vec<String> = forbidden().map(|(_, purpose)| describe_allowed_namespaces(purpose)).collect();
         let forbidden: Vec<&str> = forbidden().map(|(name, _)| *name).collect();
         if !forbidden.is_empty() {
             let message = format!(

@@ -90,7 +90,8 @@ impl InProcessAdmission for SnapshotAdmission {
         if changes_source(request) {
             set_annotation(request.object, ClusterSnapshot::FOR_CREATORS, None);
         }
-        // The validation reports a denial, after the errors in the request's other fields.
+        // This stage only marks a creator's request. The validation repeats the check, because the mutating webhook
+        // fails open, and reports a denial after the errors in the request's other fields.
         if request.resource == REQUESTS
             && let Ok(Approval { mark: Some((key, value)), .. }) = self.approve(request).await
         {
@@ -175,20 +176,16 @@ impl SnapshotAdmission {
             }
             Some(SnapshotUse::Purpose(key)) => {
                 self.require_use(request, "spec.snapshotRef", &key).await?;
-                let warning = match self.read_snapshot(&key).await?.filter(|it| it.usable_content().is_some()) {
-                    Some(snapshot) => {
-                        let empty = snapshot
-                            .usable_content()
-                            .and_then(|it| warn_of_empty_claims(&key, it))
-                            .map(|it| format!("; {it}"))
-                            .unwrap_or_default();
-                        format!("all who can request this Purpose get the Secrets in ClusterSnapshot {key}{empty}")
-                    }
-                    None => format!("requests for this Purpose are denied until ClusterSnapshot {key} is ready"),
+                let snapshot = self.read_snapshot(&key).await?;
+                let warning = match snapshot.as_deref().and_then(ClusterSnapshot::usable_content) {
+                    Some(content) => warn_of_empty_claims(&key, content),
+                    None => Some(format!("requests for this Purpose are denied until ClusterSnapshot {key} is ready")),
                 };
+                let warning = warning.map(|warning| format!("spec.snapshotRef: {warning}"));
+
                 let purpose = serde_json::from_slice::<Purpose>(&request.object.to_vec()).ok();
                 let message = purpose.map(|purpose| offer_message(&purpose));
-                Ok(Approval { message, warning: Some(format!("spec.snapshotRef: {warning}")), ..Approval::default() })
+                Ok(Approval { message, warning, ..Approval::default() })
             }
             Some(SnapshotUse::Cluster(key)) => {
                 self.require_use(request, &format!("metadata.annotations[{}]", ClusterSnapshot::COPY_OF), &key).await?;
@@ -236,7 +233,7 @@ impl SnapshotAdmission {
         Ok(Approval { mark: Some((ClusterSnapshot::SOURCE_UID, uid)), message, ..Approval::default() })
     }
 
-    /// Refuses a snapshot that would omit or drop the data of claims although nobody has chosen that.
+    /// Rejects a snapshot that would omit or drop the data of claims although its author has not chosen that.
     async fn check_volume_choice(&self, request: &AdmissionRequest<'_>, cluster: &Cluster) -> Result<(), ApiError> {
         let has_choice = request.object.has("spec.withVolumes");
         let replaces_data = request.object.flag("spec.withVolumes") && annotation(request.old, DATA_INDEX).is_some();
@@ -340,7 +337,7 @@ fn creator_mark(request: &AdmissionRequest<'_>, right: Right) -> Option<(&'stati
     (was_marked || right == Right::Creator).then(|| (key, "true".to_owned()))
 }
 
-/// Returns whether a snapshot gets the Secrets of another cluster, which nobody has opened to creators.
+/// Returns whether a snapshot gets the Secrets of another cluster, which are not meant for creators.
 fn changes_source(request: &AdmissionRequest<'_>) -> bool {
     let source = "spec.clusterRequestRef.name";
     request.resource == SNAPSHOTS && !request.old.is_null() && request.object.text(source) != request.old.text(source)

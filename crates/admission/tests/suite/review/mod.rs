@@ -456,7 +456,8 @@ fn malformed_and_reserved_api_groups_are_invalid() {
 #[test]
 fn request_is_warned_if_its_purpose_copies_claims_without_their_data() {
     let reference = json!({"namespace": "team", "name": "golden"});
-    let purpose = json!({"metadata": {"name": "ci"}, "spec": {"dedicated": true, "snapshotRef": reference}});
+    let spec = json!({"dedicated": true, "snapshotRef": reference, "allowedNamespaces": {}});
+    let purpose = json!({"metadata": {"name": "ci"}, "spec": spec});
     let purpose: Purpose = serde_json::from_value(purpose).expect("a Purpose");
     let mut state = RequestIndex::new();
     state.apply(Object::Purpose(Arc::new(purpose)));

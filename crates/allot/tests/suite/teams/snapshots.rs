@@ -1,4 +1,4 @@
-//! What a member can do with the snapshots of their teammates.
+//! A member's permissions on the snapshots of their teammates.
 
 use allotment_api::requests::{ClusterRequest, ClusterSnapshot};
 use k8s_openapi::api::core::v1::Secret;
