@@ -383,8 +383,11 @@ async fn migration_adds_limits_once_and_a_ceiling_only_to_unedited_default_purpo
     server.interrupt().await;
 
     let server = Server::start(&env).await;
-    server.wait_for_log("tenants of Purpose onboarding can request access").await;
-    let purposes = Api::<Purpose>::all(client(&env.kubeconfig()).await);
+    let admin = client(&env.kubeconfig()).await;
+    let markers = Api::<k8s_openapi::api::core::v1::ConfigMap>::namespaced(admin.clone(), "allot-system");
+    wait_for(&markers, "landscape-made", |it| it.data.as_ref().is_some_and(|data| data.contains_key("migration")))
+        .await;
+    let purposes = Api::<Purpose>::all(admin);
     for (name, has_ceiling, requests) in [("platform", true, "20"), ("onboarding", false, "7")] {
         let purpose = purposes.get(name).await.expect("a Purpose");
         assert_eq!(purpose.spec.permission_ceiling.is_some(), has_ceiling);

@@ -16,6 +16,13 @@ const PURPOSE: &str = "onboarding";
 /// The limit of `spec.tenantAPIGroups`.
 const MAX_RULES: usize = 64;
 
+/// The new `spec.tenantAPIGroups`.
+struct Narrowed {
+    rules: Vec<TenantApiGroup>,
+    /// The groups in use that lose `allNamespaces`, because the list is full.
+    omitted: Vec<String>,
+}
+
 /// Leaves `allNamespaces` only to the groups that tenants have. Withdrawing it from those would remove their webhooks.
 pub(super) async fn narrow(client: &Client, manager: &str) -> Result<(), LandscapeError> {
     let api = Api::<Purpose>::all(client.clone());
@@ -24,21 +31,41 @@ pub(super) async fn narrow(client: &Client, manager: &str) -> Result<(), Landsca
         return Ok(());
     }
 
-    let mut rules = vec![TenantApiGroup { group: "*".to_owned(), all_namespaces: false }];
-    for group in groups_in_use(client).await? {
-        rules.push(TenantApiGroup { group, all_namespaces: true });
-    }
-    if rules.len() > MAX_RULES {
-        warn!("tenants of Purpose {PURPOSE} can own any API group in all namespaces; narrow spec.tenantAPIGroups");
-        return Ok(());
-    }
-
+    let Narrowed { rules, omitted } = desired_rules(list_tenants(client).await?);
     let params = PatchParams { field_manager: Some(manager.to_owned()), ..PatchParams::default() };
     let patch = json!({"spec": {"tenantAPIGroups": rules}});
     let patched = api.patch(PURPOSE, &params, &Patch::Merge(&patch)).await;
     patched.map_err(|error| call_failed(format!("migrate Purpose {PURPOSE}"), error))?;
     warn!(%patch, "Purpose {PURPOSE} now has allNamespaces only for the API groups that are in use");
+
+    if !omitted.is_empty() {
+        warn!(
+            groups = %omitted.join(","),
+            "Purpose {PURPOSE} has no room for these API groups, so their owners now reach only their own namespaces; \
+             to restore that access, replace several entries of spec.tenantAPIGroups with one such as *.example.com"
+        );
+    }
     Ok(())
+}
+
+/// Gives each group in use a rule. If they do not all fit, the groups of the oldest requests get one.
+fn desired_rules(mut tenants: Vec<ClusterRequest>) -> Narrowed {
+    tenants.sort_by(|a, b| a.metadata.creation_timestamp.cmp(&b.metadata.creation_timestamp));
+
+    let mut rules = vec![TenantApiGroup { group: "*".to_owned(), all_namespaces: false }];
+    let mut omitted = Vec::new();
+    let mut seen = BTreeSet::new();
+    for group in tenants.into_iter().flat_map(|request| request.spec.api_groups) {
+        if !seen.insert(group.clone()) {
+            continue;
+        }
+        if rules.len() < MAX_RULES {
+            rules.push(TenantApiGroup { group, all_namespaces: true });
+        } else {
+            omitted.push(group);
+        }
+    }
+    Narrowed { rules, omitted }
 }
 
 /// Returns whether the Purpose has the old rule, and is open to every team.
@@ -47,8 +74,8 @@ fn has_old_default(purpose: &Purpose) -> bool {
     purpose.spec.tenant_api_groups == [old_rule] && purpose.spec.allowed_namespaces.is_none()
 }
 
-/// Returns the API groups of the requests on the Purpose's Clusters.
-async fn groups_in_use(client: &Client) -> Result<BTreeSet<String>, LandscapeError> {
+/// Returns the requests on the Purpose's Clusters.
+async fn list_tenants(client: &Client) -> Result<Vec<ClusterRequest>, LandscapeError> {
     let mut tenants = BTreeSet::new();
     let visit = |cluster: Cluster| {
         if cluster.spec.purposes.iter().any(|purpose| purpose == PURPOSE) {
@@ -58,13 +85,33 @@ async fn groups_in_use(client: &Client) -> Result<BTreeSet<String>, LandscapeErr
     let listed = for_each_object(&Api::all(client.clone()), visit).await;
     listed.map_err(|error| call_failed("list the Clusters".to_owned(), error))?;
 
-    let mut groups = BTreeSet::new();
+    let mut requests = Vec::new();
     let visit = |request: ClusterRequest| {
-        if request.metadata.uid.is_some_and(|uid| tenants.contains(&uid)) {
-            groups.extend(request.spec.api_groups);
+        if request.metadata.uid.as_ref().is_some_and(|uid| tenants.contains(uid)) {
+            requests.push(request);
         }
     };
     let listed = for_each_object(&Api::all(client.clone()), visit).await;
     listed.map_err(|error| call_failed("list the ClusterRequests".to_owned(), error))?;
-    Ok(groups)
+    Ok(requests)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn request(year: usize) -> ClusterRequest {
+        let request = json!({"metadata": {"creationTimestamp": format!("{year}-01-01T00:00:00Z")},
+            "spec": {"purposes": [PURPOSE], "apiGroups": ["common.example.com", format!("y{year}.example.com")]}});
+        serde_json::from_value(request).unwrap()
+    }
+
+    #[test]
+    fn newest_groups_lose_all_namespaces_if_the_rules_are_full() {
+        let Narrowed { rules, omitted } = desired_rules((2000..2000 + MAX_RULES).rev().map(request).collect());
+
+        assert_eq!(rules.len(), MAX_RULES);
+        assert_eq!(rules[0], TenantApiGroup { group: "*".to_owned(), all_namespaces: false });
+        assert_eq!(omitted, ["y2062.example.com", "y2063.example.com"]);
+    }
 }

@@ -39,13 +39,10 @@ fn render_patch(stored: &Purpose, default: &Purpose) -> Option<Value> {
         }
     }
 
-    if default.spec.permission_ceiling.is_some() && is_unprotected(&stored.spec) {
-        if is_unedited(stored, default) {
-            patch["spec"]["permissionCeiling"] = json!(default.spec.permission_ceiling);
-        } else {
-            let name = stored.name_any();
-            warn!("tenants of Purpose {name} can request access to each other's objects; set spec.permissionCeiling");
-        }
+    // The shared Clusters of an edited Purpose get the default ceiling without a change of the Purpose.
+    let lacks_ceiling = default.spec.permission_ceiling.is_some() && is_unprotected(&stored.spec);
+    if lacks_ceiling && is_unedited(stored, default) {
+        patch["spec"]["permissionCeiling"] = json!(default.spec.permission_ceiling);
     }
 
     (patch != json!({})).then_some(patch)
