@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
+use allotment_api::tenancy::login::LoginInfo;
 use allotment_client::access::sign_in::login_info;
 use allotment_client::connection::PlatformClient;
 use allotment_pki::input::read_limited;
@@ -62,18 +63,10 @@ impl ExportKeyFlags {
         let info = login_info(platform).await;
         let info = info.context("cannot tell whether the platform is encrypted, so only --unencrypted works")?;
 
-        let message = match &keyring {
-            None if !info.encryption_keys.is_empty() => {
-                "the platform is encrypted, and the cluster's Secrets would leave it in plain text; create a key of \
-                 your own with `allot store new-key FILE` and pass --encryption-key-file FILE, or pass --unencrypted"
-            }
-            Some(keyring) if info.encryption_keys.contains(&keyring.current().to_string()) => {
-                "--encryption-key-file has a key of the platform, with which the reader of this export could open all \
-                 its data; create a key of your own with `allot store new-key FILE`"
-            }
-            _ => return Ok(keyring),
-        };
-        Err(Failure::new(Code::Failed, message))
+        match find_obstacle(&info, keyring.as_ref()) {
+            Some(message) => Err(Failure::new(Code::Failed, message)),
+            None => Ok(keyring),
+        }
     }
 
     /// Like [`ExportKeyFlags::keyring_for_file`], but requires no key, because the next program can encrypt.
@@ -82,6 +75,29 @@ impl ExportKeyFlags {
             return Ok(None);
         }
         self.keyring_for_file(platform).await
+    }
+}
+
+/// Returns the reason why a file must not be written with these keys, or without any.
+fn find_obstacle(info: &LoginInfo, keyring: Option<&Keyring>) -> Option<&'static str> {
+    // A release that does not publish its version does not publish its keys either.
+    if info.version.is_none() {
+        return Some(
+            "the platform runs an earlier release, which does not say whether it is encrypted, or with which keys; \
+             upgrade the platform, or pass --unencrypted",
+        );
+    }
+
+    match keyring {
+        None if !info.encryption_keys.is_empty() => Some(
+            "the platform is encrypted, and the cluster's Secrets would leave it in plain text; create a key of your \
+             own with `allot store new-key FILE` and pass --encryption-key-file FILE, or pass --unencrypted",
+        ),
+        Some(keyring) if info.encryption_keys.contains(&keyring.current().to_string()) => Some(
+            "--encryption-key-file has a key of the platform, with which the reader of this export could open all its \
+             data; create a key of your own with `allot store new-key FILE`",
+        ),
+        _ => None,
     }
 }
 
@@ -113,4 +129,18 @@ pub(crate) fn read_key_file(path: &Path) -> Result<(Zeroizing<String>, Keyring),
     let text = Zeroizing::new(str::from_utf8(&bytes).map_err(|error| invalid(error.to_string()))?.to_owned());
     let keyring = Keyring::parse(&text).map_err(|error| invalid(error.to_string()))?;
     Ok((text, keyring))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn platform_that_publishes_no_keys_counts_as_unencrypted_only_if_its_release_would() {
+        let earlier = LoginInfo::default();
+        let current = LoginInfo { version: Some("0.6.0".to_owned()), ..LoginInfo::default() };
+
+        assert!(find_obstacle(&earlier, None).is_some_and(|message| message.contains("earlier release")));
+        assert_eq!(find_obstacle(&current, None), None);
+    }
 }
