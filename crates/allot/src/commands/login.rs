@@ -56,7 +56,14 @@ pub(super) async fn logout(arguments: cli::Logout) -> Outcome {
     }
     if let Err(error) = login.revoke().await {
         let cause = errors::describe(&error);
-        note(&format!("warning: cannot revoke the login, so a copy of its files would still work: {cause}"));
+        // Only the files can revoke the login later.
+        if !arguments.force {
+            let fix = "try again, or pass --force to delete its files although a copy of them would still work";
+            return Err(
+                anyhow!("you are still logged in, because the login was not revoked: {cause}\nhint: {fix}").into()
+            );
+        }
+        note(&format!("The login was not revoked: {cause}"));
     }
     let url = login.server().url.clone();
     login.forget()?;

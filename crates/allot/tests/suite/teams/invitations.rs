@@ -30,7 +30,9 @@ async fn invited_member_logs_in_and_creates_a_cluster() {
     let first = jane.renew_concurrently(&kubeconfig);
     let home = jane.home;
     fixture.server.interrupt().await;
-    Person { env: &fixture.env, home }.cannot("create cluster other", "error: ");
+    let offline = Person { env: &fixture.env, home };
+    offline.cannot("create cluster other", "error: ");
+    offline.cannot("logout", "you are still logged in, because the login was not revoked");
     assert!(!fixture.env.path().join("jane/.local").exists(), "no local platform has started");
     fixture.server = Server::start(&fixture.env).await;
     let jane = fixture.person("jane");
