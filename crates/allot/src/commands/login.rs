@@ -77,6 +77,9 @@ pub(super) async fn logout(arguments: cli::Logout) -> Outcome {
 pub(super) async fn whoami(target: &Target, arguments: cli::Whoami) -> Outcome {
     let platform = connection::discover(target).await?.connect().await?;
     let user = sign_in::whoami(&platform).await?;
+    // Only a team with a block needs this report, so its failure must not hide who the user is.
+    let _ = sign_in::report_groups(&platform).await;
+
     let name = user.username.unwrap_or_default();
     let groups = user.groups.unwrap_or_default();
     let teams: Vec<_> = team_list::list_own::<Project>(&platform).await?.into_iter().map(|team| team.name).collect();

@@ -9,7 +9,7 @@ string_enums! {
         ObjectsNotChecked,
         /// UserBlock, or deletion of an AccessRequest: a webhook or a token Secret depends on the access, and would stop.
         DependentStops,
-        /// UserBlock: a cluster still accepts the tokens that the user got from a group's access.
+        /// UserBlock: a group still gives the user access to a cluster or a team.
         GroupAccessWorks,
     }
 }

@@ -22,8 +22,8 @@ pub struct UserBlockSpec {
     /// hexadecimal digits of its SHA-256 digest.
     #[schemars(length(min = 1, max = 512))]
     pub user: String,
-    /// Groups that the user may still have at the issuer. An external API server cannot refuse one user's reads, so
-    /// there these groups lose access to the team's Secrets. Remove them once the issuer has removed the user.
+    /// The only groups that the user can have at the issuer. By default, they can have any. An external API server
+    /// cannot refuse one user's reads, so there the people who have signed in replace these groups in a team's roles.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 500))]
     pub groups: Vec<String>,

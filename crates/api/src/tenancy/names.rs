@@ -64,8 +64,6 @@ pub const REQUEST_VIEWER_ROLE: &str = "allotment:project-request-viewer";
 pub const CREATOR_ROLE: &str = "allotment:project-creator";
 /// ClusterRole with which a Project's owners and user access managers block users in their namespace.
 pub const BLOCKER_ROLE: &str = "allotment:project-blocker";
-/// ClusterRole that replaces [`ADMIN_ROLE`] for a group that may contain a blocked user. It gives no Secrets.
-pub const GUARDED_ADMIN_ROLE: &str = "allotment:project-guarded-admin";
 /// The key in the ConfigMap `allot-system/landscape-made` that gives members the roles for requests, if it is `true`.
 pub const PROJECT_REQUESTS: &str = "projectRequests";
 /// ClusterRole for operators, with all custom verbs.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use allotment_api::names::SYSTEM_NAMESPACE;
-use allotment_api::tenancy::login::{INFO_CONFIG_MAP, INFO_KEY, INFO_PATH, LoginInfo};
+use allotment_api::tenancy::login::{ACCESS_PATH, INFO_CONFIG_MAP, INFO_KEY, INFO_PATH, LoginInfo};
 use allotment_api::tenancy::{Project, names};
 use allotment_system::terminal::note;
 use anyhow::Context as _;
@@ -20,6 +20,8 @@ use crate::teams::team_list;
 /// An API server needs a moment to see the roles of a new login.
 const ATTEMPTS: usize = 40;
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// An outage of the controllers must not hold up commands that need only an external API server.
+pub(crate) const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Signs in, and returns the login and its namespace, which defaults to that of the user's team.
 pub async fn run(sign_in: SignIn, namespace: Option<String>) -> anyhow::Result<(Login, String)> {
@@ -62,6 +64,26 @@ pub async fn login_info(platform: &PlatformClient) -> anyhow::Result<LoginInfo> 
     let published = Api::<ConfigMap>::namespaced(platform.client.clone(), SYSTEM_NAMESPACE).get(INFO_CONFIG_MAP).await;
     let info = published.ok().and_then(|it| serde_json::from_str(it.data?.get(INFO_KEY)?).ok());
     info.context("this platform has published no logins; check that its controllers run")
+}
+
+/// Shows the user's token to a platform on an external API server, which learns their groups in no other way.
+///
+/// # Errors
+/// Fails if the platform's listener cannot be reached, or if the user has a client certificate instead of a token.
+pub async fn report_groups(platform: &PlatformClient) -> anyhow::Result<()> {
+    // The console reports the sign-ins of its users itself.
+    if platform.forwarded_token().is_some() {
+        return Ok(());
+    }
+    let info = login_info(platform).await?;
+    if info.platform.is_none() {
+        return Ok(());
+    }
+
+    let listener = platform.for_server(&info.server)?;
+    let report = listener.request_text(http::Request::get(ACCESS_PATH).body(Vec::new())?);
+    tokio::time::timeout(REPORT_TIMEOUT, report).await.context("the platform does not answer")??;
+    Ok(())
 }
 
 /// Asks the platform API who the user is.

@@ -16,8 +16,8 @@ use crate::calls::scope::post_params;
 use crate::connection::PlatformClient;
 
 /// Returns the UserBlock that keeps a user out of a namespace.
-pub(crate) fn render(namespace: &str, user: &str, groups: Vec<String>) -> UserBlock {
-    let mut block = UserBlock::new(&block_name(user), UserBlockSpec::new(user, groups));
+pub(crate) fn render(namespace: &str, user: &str) -> UserBlock {
+    let mut block = UserBlock::new(&block_name(user), UserBlockSpec::new(user, Vec::new()));
     block.metadata.namespace = Some(namespace.to_owned());
     block
 }

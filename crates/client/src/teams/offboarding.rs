@@ -5,6 +5,7 @@ mod bindings;
 mod confirmation;
 mod demotion;
 mod execution;
+mod groups;
 mod history;
 mod holdings;
 mod leftovers;
@@ -121,8 +122,7 @@ impl Plan {
         if can_sign_in && is_caller(platform, &user).await {
             ensure!(is_member, "you cannot block yourself; ask another owner of team {name}");
         } else if can_sign_in {
-            let groups = holdings.admin_groups_of(&user).unwrap_or_else(|| holdings.admin_groups());
-            match plan.add_block(&holdings.namespace, groups, &all).await {
+            match plan.add_block(&holdings.namespace, &all).await {
                 Err(error) if !is_member => return Err(error),
                 Err(error) => {
                     let gap = format!("a group can still give them access: {}", errors::describe(&error));
@@ -151,9 +151,7 @@ impl Plan {
         }
         ensure!(!is_caller(platform, &user).await, "you cannot block yourself; ask another operator");
 
-        // A mistyped name must not take the Secrets from the groups of every team.
-        let groups = all.iter().filter_map(|holdings| holdings.admin_groups_of(&user)).flatten().collect();
-        plan.add_block(SYSTEM_NAMESPACE, groups, &all).await?;
+        plan.add_block(SYSTEM_NAMESPACE, &all).await?;
         let related: Vec<Holdings> = all.into_iter().filter(|holdings| plan.has_record_in(holdings)).collect();
         Ok(plan.with_leftovers(&related).await)
     }
@@ -308,18 +306,10 @@ impl Plan {
         }
     }
 
-    /// `groups` may give the user the team's Secrets.
-    async fn add_block(&mut self, namespace: &str, groups: BTreeSet<String>, all: &[Holdings]) -> anyhow::Result<()> {
-        let is_external = sign_in::login_info(&self.platform).await.is_ok_and(|info| info.platform.is_some());
-        let is_invited = team_of_invited(&self.subject.name).is_some();
-        // An external API server ignores blocks, so only the withdrawal of the groups' roles keeps the Secrets safe.
-        let has_gap = is_external && !is_invited;
-        let guarded = if has_gap { Vec::from_iter(groups) } else { Vec::new() };
-        let block = blocks::render(namespace, &self.subject.name, guarded);
+    async fn add_block(&mut self, namespace: &str, all: &[Holdings]) -> anyhow::Result<()> {
+        let block = blocks::render(namespace, &self.subject.name);
         self.add_preview(blocks::preview(&self.platform, &block).await?);
-        if has_gap {
-            self.add_group_gap(describe_external_gap(&block), all);
-        }
+        self.warnings.extend(groups::prepare_replacement(&self.platform, &block, all).await?);
         self.block = Some(block);
         Ok(())
     }
@@ -450,13 +440,4 @@ fn is_granted(access: &AccessRequest) -> bool {
 
 fn describe_unreadable(namespace: &str) -> String {
     format!("you cannot read the credentials in namespace {namespace}; ask an admin of the team to replace them")
-}
-
-fn describe_external_gap(block: &UserBlock) -> String {
-    let gap = "until the issuer removes them, their groups still let them read the platform's objects";
-    if block.spec.groups.is_empty() {
-        return gap.to_owned();
-    }
-    let groups = sanitize(&block.spec.groups.join(", ")).into_owned();
-    format!("{gap}. Therefore nobody gets the team's Secrets through {groups} until you run `allot unblock`")
 }

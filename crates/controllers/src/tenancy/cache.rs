@@ -9,7 +9,7 @@ use allotment_api::placement::Seed;
 use allotment_api::requests::UserBlock;
 use allotment_api::tenancy::names::PROJECT_REQUESTS;
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
-use allotment_core::tenancy::{RbacObject, Resource, Snapshot, TeamKind};
+use allotment_core::tenancy::{KNOWN_PEOPLE, KnownPeople, RbacObject, Resource, Snapshot, TeamKind};
 use allotment_framework::{Change, ObjectCache, ObjectKey, Queue};
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, RoleBinding};
@@ -184,6 +184,9 @@ impl Cached<State> for ConfigMap {
         if change.key.name == INITIALIZED_MARKER {
             let value = change.after.as_ref().and_then(|marker| marker.data.as_ref()?.get(PROJECT_REQUESTS));
             state.snapshot.set_project_requests(value.is_some_and(|value| value == "true"));
+        }
+        if change.key.name == KNOWN_PEOPLE {
+            state.snapshot.set_known_people(KnownPeople::read(change.after.as_deref()));
         }
     }
 }

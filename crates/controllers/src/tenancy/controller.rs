@@ -64,7 +64,7 @@ impl Controller {
             return Ok(Step::Done(Next::After(STALE_CACHE_DELAY)));
         }
         let plan = if self.awaits_withdrawal(&plan) {
-            without_new_members(&self.cache.read().snapshot, plan)
+            without_new_members(&self.cache.read().snapshot, plan, self.env.now())
         } else {
             Some(plan)
         };

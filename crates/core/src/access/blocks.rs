@@ -5,7 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::requests::UserBlockSpec;
 
+use super::sign_ins::signs_in_at_issuer;
 use crate::write::ObjectKey;
+
+/// The prefix of the groups that contain only ServiceAccounts.
+const SERVICE_ACCOUNT_GROUPS: &str = "system:serviceaccounts";
 
 /// The blocks, indexed by namespace and user.
 #[derive(Clone, Debug, Default)]
@@ -41,17 +45,34 @@ impl UserBlocks {
         in_namespace(SYSTEM_NAMESPACE).or_else(|| in_namespace(namespace))
     }
 
-    /// Returns the groups that may contain a user who is blocked in the namespace.
-    pub(crate) fn guarded_groups(&self, namespace: &str) -> BTreeSet<&str> {
-        let mut groups = BTreeSet::new();
-        for namespace in [namespace, SYSTEM_NAMESPACE] {
-            let from_first = self.by_key.range(ObjectKey::new(namespace, "")..);
-            for (_, block) in from_first.take_while(|(key, _)| key.namespace == namespace) {
-                groups.extend(block.groups.iter().map(String::as_str));
-            }
-        }
-        groups
+    /// Returns the namespaces that have a block.
+    pub(crate) fn namespaces(&self) -> BTreeSet<String> {
+        self.by_key.keys().map(|key| key.namespace.clone()).collect()
     }
+
+    /// Returns whether a user who is blocked in the namespace may be in the group.
+    pub(crate) fn may_be_in_group(&self, namespace: &str, group: &str) -> bool {
+        let mut blocks = self.in_namespace(namespace).chain(self.in_namespace(SYSTEM_NAMESPACE));
+        blocks.any(|block| may_be_in_group(block, group))
+    }
+
+    /// Returns the block with this key.
+    pub(crate) fn get(&self, key: &ObjectKey) -> Option<&UserBlockSpec> {
+        self.by_key.get(key)
+    }
+
+    fn in_namespace<'a>(&'a self, namespace: &'a str) -> impl Iterator<Item = &'a UserBlockSpec> {
+        let from_first = self.by_key.range(ObjectKey::new(namespace, "")..);
+        from_first.take_while(move |(key, _)| key.namespace == namespace).map(|(_, block)| block)
+    }
+}
+
+/// Returns whether the user of a block may be in a group. Only the issuer knows, unless the block lists the groups.
+pub fn may_be_in_group(block: &UserBlockSpec, group: &str) -> bool {
+    if !signs_in_at_issuer(&block.user) || group.starts_with(SERVICE_ACCOUNT_GROUPS) {
+        return false;
+    }
+    block.groups.is_empty() || block.groups.iter().any(|listed| listed == group)
 }
 
 /// Says that a user is blocked by a UserBlock in `namespace`, and who can lift that.

@@ -42,10 +42,7 @@ pub fn secret_reader_rbac(request: &AccessRequest, secret: &str) -> Vec<Value> {
 fn reads_all_secrets(index: &RequestIndex, request: &AccessRequest) -> Option<bool> {
     let team = holders::team_of(index, request)?;
     let holder = holders::holder_of(request)?;
-    // A group that may contain a blocked user gets a role without Secrets.
-    let guarded = index.blocks().guarded_groups(&team.namespace);
-    let mut groups = holders::groups_of(request, &holder, &SignIns::of(request).ok()?).to_vec();
-    groups.retain(|group| !guarded.contains(group.as_str()));
-    let roles = team.roles_of(&holder.name, &groups);
+    let sign_ins = SignIns::of(request).ok()?;
+    let roles = team.roles_of(&holder.name, holders::groups_of(request, &holder, &sign_ins));
     Some(roles.contains(Role::Owner.as_str()) || roles.contains(Role::Admin.as_str()))
 }

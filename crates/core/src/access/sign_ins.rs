@@ -17,15 +17,13 @@ use serde_json::json;
 
 use super::authorize::{Refused, annotation};
 use super::{AccessPlan, holders};
-use crate::lifetimes;
 use crate::metadata::{annotate, whole_seconds};
 use crate::requests::RequestIndex;
+use crate::tenancy::{DEFAULT_SIGN_IN_TIMEOUT, Team};
 use crate::write::Kind;
 
-/// The timeout of a team that sets none.
-const DEFAULT_SIGN_IN_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 /// A sign-in is recorded at most this often within the timeout, because each record is a write.
-const RECORDS_PER_TIMEOUT: u32 = 24;
+pub(crate) const RECORDS_PER_TIMEOUT: u32 = 24;
 /// Maximum number of people in the record of a group's access. It keeps the annotation below about 64 KiB.
 const MAX_PEOPLE: usize = 500;
 /// The state of a blocked person in an account's list of users.
@@ -213,14 +211,13 @@ pub(super) fn suspension_time(index: &RequestIndex, request: &AccessRequest) -> 
 }
 
 /// The platform itself ends the logins of invited users and ServiceAccounts.
-fn signs_in_at_issuer(user: &str) -> bool {
+pub(super) fn signs_in_at_issuer(user: &str) -> bool {
     team_of_invited(user).is_none() && !user.starts_with("system:")
 }
 
 fn timeout(index: &RequestIndex, request: &AccessRequest) -> Duration {
     let team = index.team_in(request.metadata.namespace.as_deref().unwrap_or_default());
-    let configured = team.and_then(|team| lifetimes::parse(team.project.spec.sign_in_timeout.as_ref()?));
-    configured.unwrap_or(DEFAULT_SIGN_IN_TIMEOUT)
+    team.map_or(DEFAULT_SIGN_IN_TIMEOUT, |team| Team::from(&*team.project).sign_in_timeout)
 }
 
 fn after(time: Timestamp, length: Duration) -> Timestamp {

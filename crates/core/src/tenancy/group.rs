@@ -31,7 +31,7 @@ pub fn decide_group(snapshot: &Snapshot, key: &ObjectKey, now: Timestamp) -> Opt
     let write = if lifecycle.team.is_terminating() && blocker.is_none() {
         lifecycle.decide_teardown(now)
     } else {
-        lifecycle.decide_setup().or_else(|| remove_deleted_projects(group, &survey))
+        lifecycle.decide_setup(now).or_else(|| remove_deleted_projects(group, &survey))
     };
     if write.is_some() {
         return write;
@@ -48,7 +48,7 @@ pub fn decide_group(snapshot: &Snapshot, key: &ObjectKey, now: Timestamp) -> Opt
         conditions: conditions.iter().map(|it| it.to_condition(previous, generation, now)).collect(),
         projects: survey.projects,
     };
-    Plan::status(Resource::ProjectGroup, &group.object.metadata, old, &status)
+    Plan::status(Resource::ProjectGroup, &group.object.metadata, old, &status).or_else(|| lifecycle.decide_expiry(now))
 }
 
 fn damaged_records(group: &Group) -> Option<DesiredCondition> {

@@ -9,10 +9,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 
+use super::blocked::{expiries, without_blocked};
 use super::plan::{MAX_MESSAGE_NAMES, ready};
 use super::roles::{
     RbacObject, adds_other_person, decide_roles, render_expiring_role, render_login_roles, render_namespace_roles,
-    render_object_roles, render_request_roles, team_of, without_blocked, without_new_subjects,
+    render_object_roles, render_request_roles, team_of, without_new_subjects,
 };
 use super::snapshot::in_namespace;
 use super::{Action, Plan, Precondition, Resource, Snapshot, Team, TeamKind};
@@ -53,14 +54,14 @@ pub fn outlives_team(namespace: &ObjectMeta, team: &ObjectMeta) -> bool {
 /// Returns the write to make while a team's clusters are closed to other people, or `None` if the team must wait.
 ///
 /// That is `plan`, unless it gives another person a role in the namespace. Revocations then go ahead of it.
-pub fn without_new_members(snapshot: &Snapshot, plan: Plan) -> Option<Plan> {
+pub fn without_new_members(snapshot: &Snapshot, plan: Plan, now: Timestamp) -> Option<Plan> {
     let Some(key) = team_of(&plan.key.name) else { return Some(plan) };
     let team = match key.kind {
         TeamKind::Project => snapshot.projects.get(&key.name).map(|project| Team::from(&**project)),
         TeamKind::Group => snapshot.groups.get(&key.name).map(|group| Team::from(&*group.object)),
     };
     let Some(team) = team.filter(|team| adds_other_person(snapshot, team, &plan)) else { return Some(plan) };
-    let roles = Lifecycle::observe(snapshot, team).render_roles();
+    let roles = Lifecycle::observe(snapshot, team).render_roles(now);
     decide_roles(snapshot, &key, &without_new_subjects(snapshot, &key, roles))
 }
 
@@ -87,7 +88,7 @@ impl<'a> Lifecycle<'a> {
     }
 
     /// Plans the finalizer, the namespace and the roles, in that order. Roles stay current while a deletion waits.
-    pub(super) fn decide_setup(&self) -> Option<Plan> {
+    pub(super) fn decide_setup(&self, now: Timestamp) -> Option<Plan> {
         let team = &self.team;
         if !team.is_terminating() {
             if !has_finalizer(team.metadata, FINALIZER) {
@@ -97,13 +98,23 @@ impl<'a> Lifecycle<'a> {
                 return Some(self.create_namespace());
             }
         }
-        decide_roles(self.snapshot, &team.key, &self.render_roles())
+        decide_roles(self.snapshot, &team.key, &self.render_roles(now))
     }
 
-    fn render_roles(&self) -> Vec<RbacObject> {
+    /// Plans the next write that only the passing of time makes necessary.
+    pub(super) fn decide_expiry(&self, now: Timestamp) -> Option<Plan> {
+        // An expiry changes nothing if the person also has the role by name.
+        for time in expiries(self.snapshot, &self.team, now) {
+            if let Some(plan) = decide_roles(self.snapshot, &self.team.key, &self.render_roles(time)) {
+                return Some(Plan { not_before: Some(time), ..plan });
+            }
+        }
+        None
+    }
+
+    fn render_roles(&self, now: Timestamp) -> Vec<RbacObject> {
         let team = &self.team;
-        let guarded = self.snapshot.guarded_groups(&team.namespace);
-        let mut roles = if self.has_namespace() { render_namespace_roles(team, &guarded) } else { Vec::new() };
+        let mut roles = if self.has_namespace() { render_namespace_roles(team) } else { Vec::new() };
         if self.has_namespace() && self.snapshot.project_requests {
             roles.extend(render_request_roles(team));
         }
@@ -113,7 +124,7 @@ impl<'a> Lifecycle<'a> {
         {
             roles.extend(render_login_roles(team, &project.spec.invitations));
         }
-        roles = without_blocked(self.snapshot, team, roles);
+        roles = without_blocked(self.snapshot, team, roles, now);
         // A change that bypassed admission may take permissions away, but must not add a subject.
         if self.snapshot.unadmitted.contains(&team.key) {
             roles = without_new_subjects(self.snapshot, &team.key, roles);
@@ -125,7 +136,8 @@ impl<'a> Lifecycle<'a> {
     /// that its members cannot change a later object with the same name.
     pub(super) fn decide_teardown(&self, now: Timestamp) -> Option<Plan> {
         let release = || {
-            decide_roles(self.snapshot, &self.team.key, &render_expiring_role(&self.team, now))
+            let roles = without_blocked(self.snapshot, &self.team, render_expiring_role(&self.team, now), now);
+            decide_roles(self.snapshot, &self.team.key, &roles)
                 .or_else(|| has_finalizer(self.team.metadata, FINALIZER).then(|| self.set_finalizer(false)))
         };
         match self.namespace {
@@ -138,7 +150,7 @@ impl<'a> Lifecycle<'a> {
                 };
                 Some(Plan { precondition: Some(Precondition::NoShoots(self.team.namespace.clone())), ..plan })
             }
-            NamespaceState::Terminating => self.decide_setup(),
+            NamespaceState::Terminating => self.decide_setup(now),
             NamespaceState::Missing | NamespaceState::Foreign(_) => release(),
         }
     }

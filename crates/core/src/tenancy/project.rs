@@ -24,7 +24,7 @@ pub fn decide_project(snapshot: &Snapshot, key: &ObjectKey, now: Timestamp) -> O
     let write = if lifecycle.team.is_terminating() && blocker.is_none() {
         lifecycle.decide_teardown(now)
     } else {
-        lifecycle.decide_setup().or_else(|| observe_copies(snapshot, &lifecycle).next_write)
+        lifecycle.decide_setup(now).or_else(|| observe_copies(snapshot, &lifecycle).next_write)
     };
     if let Some(plan) = write.or_else(|| decide_tolerations(snapshot, project)) {
         return Some(plan);
@@ -40,7 +40,7 @@ pub fn decide_project(snapshot: &Snapshot, key: &ObjectKey, now: Timestamp) -> O
         // The syncer reports the usage.
         usage: old.and_then(|status| status.usage.clone()),
     };
-    Plan::status(Resource::Project, &project.metadata, old, &status)
+    Plan::status(Resource::Project, &project.metadata, old, &status).or_else(|| lifecycle.decide_expiry(now))
 }
 
 fn deletion_blocker(snapshot: &Snapshot, lifecycle: &Lifecycle<'_>) -> Option<DesiredCondition> {

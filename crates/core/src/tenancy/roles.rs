@@ -229,13 +229,10 @@ pub fn login_binding_name(project: &str, invitation: &Invitation) -> String {
     format!("{NAME_PREFIX}project:{project}:login{}", invitation.account(""))
 }
 
-/// Returns the RoleBindings that give access to the team's namespace. The groups in `guarded` get no Secrets.
-pub(super) fn render_namespace_roles(team: &Team<'_>, guarded: &BTreeSet<&str>) -> Vec<RbacObject> {
-    let is_guarded = |subject: &&TeamSubject| subject.kind == "Group" && guarded.contains(subject.name.as_str());
-    let (guarded_admins, admins) = team.subjects(&[Role::Admin, Role::Owner]).into_iter().partition(is_guarded);
+/// Returns the RoleBindings that give access to the team's namespace.
+pub(super) fn render_namespace_roles(team: &Team<'_>) -> Vec<RbacObject> {
     let bindings = [
-        render_binding(team, "admin", names::ADMIN_ROLE, admins),
-        render_binding(team, "admin-guarded", names::GUARDED_ADMIN_ROLE, guarded_admins),
+        render_binding(team, "admin", names::ADMIN_ROLE, team.subjects(&[Role::Admin, Role::Owner])),
         render_binding(team, "viewer", names::VIEWER_ROLE, team.subjects(&[Role::Viewer])),
     ];
     bindings.into_iter().flatten().collect()
@@ -264,21 +261,6 @@ fn render_binding(
     let subjects = Some(stored_subjects(members)?);
     let metadata = ObjectMeta { namespace: Some(team.namespace.clone()), ..metadata(team, name) };
     Some(RbacObject::RoleBinding(Arc::new(RoleBinding { metadata, role_ref: role_ref(cluster_role), subjects })))
-}
-
-/// Removes the blocked users from the bindings in `desired`.
-pub(super) fn without_blocked(snapshot: &Snapshot, team: &Team<'_>, desired: Vec<RbacObject>) -> Vec<RbacObject> {
-    let is_blocked = |it: &Subject| it.kind == "User" && snapshot.blocks.find(&team.namespace, &it.name).is_some();
-    let reduce = |mut object: RbacObject| {
-        let subjects = match &mut object {
-            RbacObject::ClusterRole(_) => return Some(object),
-            RbacObject::ClusterRoleBinding(binding) => Arc::make_mut(binding).subjects.as_mut()?,
-            RbacObject::RoleBinding(binding) => Arc::make_mut(binding).subjects.as_mut()?,
-        };
-        subjects.retain(|subject| !is_blocked(subject));
-        (!subjects.is_empty()).then_some(object)
-    };
-    desired.into_iter().filter_map(reduce).collect()
 }
 
 fn subjects(team: &Team<'_>, roles: &[Role]) -> Option<Vec<Subject>> {

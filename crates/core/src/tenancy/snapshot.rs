@@ -13,7 +13,7 @@ use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::jiff::Timestamp;
 
 use super::roles::team_of;
-use super::{RbacObject, Resource, Team, TeamKey, TeamKind};
+use super::{KnownPeople, RbacObject, Resource, Team, TeamKey, TeamKind};
 use crate::access::blocks::UserBlocks;
 use crate::placement::{Policy, selects};
 use crate::write::ObjectKey;
@@ -38,7 +38,8 @@ pub struct Snapshot {
     pub(super) project_requests: bool,
     pub(super) blocks: UserBlocks,
     /// Whether the API server lets a blocked user read whatever their groups may read.
-    is_external: bool,
+    pub(super) is_external: bool,
+    pub(super) known_people: KnownPeople,
     /// The Seed of each Shoot.
     shoots: BTreeMap<ObjectKey, Option<String>>,
     shoots_by_seed: Index<ObjectKey>,
@@ -149,8 +150,21 @@ impl Snapshot {
         if !self.blocks.set(key, block) {
             return;
         }
-        self.touch_namespace(&key.namespace);
-        if key.namespace == SYSTEM_NAMESPACE {
+        self.touch_blocked_teams(&key.namespace);
+    }
+
+    /// Records the people whom the platform has seen in groups.
+    pub fn set_known_people(&mut self, people: KnownPeople) {
+        self.known_people = people;
+        for namespace in self.blocks.namespaces() {
+            self.touch_blocked_teams(&namespace);
+        }
+    }
+
+    /// Marks the teams to which the blocks in a namespace apply.
+    fn touch_blocked_teams(&mut self, namespace: &str) {
+        self.touch_namespace(namespace);
+        if namespace == SYSTEM_NAMESPACE {
             self.affected.teams.extend(self.teams_by_namespace.values().flatten().map(|(_, team)| team.clone()));
         }
     }
@@ -158,11 +172,6 @@ impl Snapshot {
     /// Records whether the API server is one that knows nothing of UserBlocks. Call it before adding objects.
     pub fn set_external(&mut self, is_external: bool) {
         self.is_external = is_external;
-    }
-
-    /// Returns the groups that must not read the Secrets of a namespace, because a blocked user could do so too.
-    pub(super) fn guarded_groups(&self, namespace: &str) -> BTreeSet<&str> {
-        if self.is_external { self.blocks.guarded_groups(namespace) } else { BTreeSet::new() }
     }
 
     /// Records a SeedBinding, which may be a copy.

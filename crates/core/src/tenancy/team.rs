@@ -2,10 +2,16 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::time::Duration;
 
 use allotment_api::tenancy::{Member, Project, ProjectGroup, Role, Subject, names};
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+
+use crate::lifetimes;
+
+/// The sign-in timeout of a team that sets none.
+pub const DEFAULT_SIGN_IN_TIMEOUT: Duration = Duration::from_hours(24);
 
 /// A view of a Project or a ProjectGroup.
 #[derive(Clone, Debug)]
@@ -22,6 +28,8 @@ pub struct Team<'a> {
     pub created_by: Option<&'a Subject>,
     /// `spec.members`.
     pub members: &'a [Member],
+    /// `spec.signInTimeout` or its default.
+    pub sign_in_timeout: Duration,
 }
 
 /// The identity of a [`Team`]. It is displayed as `Project "name"`.
@@ -56,6 +64,12 @@ impl<'a> Team<'a> {
         self.members.iter().filter(is_creator).map(|member| &member.subject).collect()
     }
 
+    /// Returns the names of the groups that have a role.
+    pub fn groups(&self) -> BTreeSet<&'a str> {
+        let subjects = self.members.iter().map(|member| &member.subject).chain(self.owner);
+        subjects.filter(|subject| subject.kind == "Group").map(|subject| subject.name.as_str()).collect()
+    }
+
     /// Returns the names of the roles that a user has, by name or through one of `groups`.
     pub fn roles_of(&self, user: &str, groups: &[String]) -> BTreeSet<&'a str> {
         let own = self.members.iter().filter(|member| member.subject.includes(user, groups));
@@ -85,6 +99,7 @@ impl<'a> Team<'a> {
 
 impl<'a> From<&'a Project> for Team<'a> {
     fn from(project: &'a Project) -> Self {
+        let sign_in_timeout = project.spec.sign_in_timeout.as_deref().and_then(lifetimes::parse);
         Team {
             key: TeamKind::Project.named(project.metadata.name.as_deref().unwrap_or_default()),
             metadata: &project.metadata,
@@ -92,6 +107,7 @@ impl<'a> From<&'a Project> for Team<'a> {
             owner: project.spec.owner.as_ref(),
             created_by: project.spec.created_by.as_ref(),
             members: &project.spec.members,
+            sign_in_timeout: sign_in_timeout.unwrap_or(DEFAULT_SIGN_IN_TIMEOUT),
         }
     }
 }
@@ -105,6 +121,7 @@ impl<'a> From<&'a ProjectGroup> for Team<'a> {
             owner: group.spec.owner.as_ref(),
             created_by: group.spec.created_by.as_ref(),
             members: &group.spec.members,
+            sign_in_timeout: DEFAULT_SIGN_IN_TIMEOUT,
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The tenancy decisions under crashes, drift and races that admission cannot exclude.
 
+mod blocks;
 mod fixture;
 
 use allotment_api::tenancy::names::{ADOPTED_NAMESPACE, KEEP_NAMESPACE, LOCKED, MANUAL_TOLERATIONS, PROJECT_UIDS};

@@ -21,6 +21,7 @@ pub(crate) mod direct_clusters;
 pub(crate) mod event_rate;
 mod freeze;
 pub(crate) mod gardener;
+mod group_roles;
 pub(crate) mod hosts;
 pub(crate) mod in_flight;
 pub(crate) mod lifetimes;

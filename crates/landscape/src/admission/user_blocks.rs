@@ -21,6 +21,7 @@ use allotment_pki::login::block_name;
 
 use super::block_preview::{preview_block, preview_revocation};
 use super::context::{Context, denial_error};
+use super::group_roles::preview_group_roles;
 use super::request_limits::{has_cluster_wide, name_of, writes_object};
 use crate::blocks::{PROJECTS, USER_BLOCKS};
 
@@ -62,7 +63,10 @@ impl InProcessAdmission for UserBlocks {
         if !request.dry_run {
             return Ok(Vec::new());
         }
-        Ok(bounded(preview_block(&self.0, request.namespace, user).await, 0, ""))
+
+        let mut warnings = preview_group_roles(&self.0, request.namespace, user).await;
+        warnings.extend(preview_block(&self.0, request.namespace, user).await);
+        Ok(bounded(warnings, 0, ""))
     }
 }
 

@@ -95,8 +95,6 @@ fn roles() -> Roles {
     let request_viewer: &[Rule] = &[(REQUESTS_GROUP, REQUESTS, READ), (REQUESTS_GROUP, OUTCOMES, READ)];
     let creator: &[Rule] = &[(REQUESTS_GROUP, &["accessrequests", "clusterrequests"], MANAGE_OWN)];
     let blocker: &[Rule] = &[(REQUESTS_GROUP, &[USER_BLOCKS], MANAGE)];
-    // Admission can refuse a blocked user's writes of the platform's kinds, but not those of Kubernetes' own.
-    let guarded_admin: &[Rule] = &[(GROUP, PROJECT_RESOURCES, MANAGE), ("", &["configmaps", "serviceaccounts"], READ)];
     let operator: &[Rule] = &[
         (GROUP, &["projects", "projectgroups", "seeds"], MANAGE),
         (GROUP, PROJECT_RESOURCES, MANAGE),
@@ -113,7 +111,6 @@ fn roles() -> Roles {
             role(names::REQUEST_VIEWER_ROLE, request_viewer),
             role(names::CREATOR_ROLE, &[creator, request_viewer, events].concat()),
             role(names::BLOCKER_ROLE, blocker),
-            role(names::GUARDED_ADMIN_ROLE, &[guarded_admin, events, kubeconfigs].concat()),
             role(names::OPERATOR_ROLE, &[operator, blocker, events].concat()),
             cluster_role(CREATE_GROUPS, None, GROUP, &["projectgroups"], &["create"]),
             cluster_role(VIEW_SEEDS, None, GROUP, &["seeds"], READ),

@@ -2,6 +2,7 @@
 
 mod failures;
 mod invitations;
+mod known_people;
 mod personal;
 mod sign_ins;
 
@@ -100,6 +101,7 @@ impl Logins {
         request.audit_user(&user);
         self.check_block(SYSTEM_NAMESPACE, &user.name)?;
         self.record_sign_in(&user).await?;
+        self.record_groups(&user).await?;
         Ok(user)
     }
 

@@ -4,6 +4,7 @@
 //! none of them can write an old form again. A crash repeats the migration, so each step must be safe to repeat.
 
 mod api_groups;
+mod blocks;
 mod purposes;
 mod shared_files;
 
@@ -32,6 +33,7 @@ pub(crate) async fn run(client: &Client, manager: &str) -> Result<(), LandscapeE
     purposes::add_limits(client, manager).await?;
     api_groups::narrow(client, manager).await?;
     shared_files::mark(client, manager).await?;
+    blocks::cover_all_groups(client, manager).await?;
 
     let params = PatchParams { field_manager: Some(manager.to_owned()), ..PatchParams::default() };
     let record = Patch::Merge(json!({"data": {MIGRATION: LATEST.to_string()}}));

@@ -1,10 +1,17 @@
 //! Logins of people and CI jobs at real issuers. Both modes read the same AuthenticationConfiguration.
 
+use allotment_api::requests::ClusterRequest;
+use allotment_api::tenancy::Project;
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use kube::api::ListParams;
+use kube::{Api, Client};
 use serde_json::{Value, json};
 
 use super::{Fixture, arguments_of, name_in, read, wait_for_rejection};
 use crate::create_cluster::check_command;
-use crate::harness::{TestEnv, client_from, embedded_only, is_external, kube_apiserver_in_soak};
+use crate::harness::{
+    TestEnv, client, client_from, code, embedded_only, eventually, is_external, kube_apiserver_in_soak,
+};
 use crate::login::Issuer;
 
 fn entry(issuer: &Issuer, prefix: &str) -> Value {
@@ -64,6 +71,9 @@ async fn people_and_jobs_log_in_at_their_issuers() {
     job.can("share cluster test --group oidc:team-a", "Shared");
     assert_eq!(name_in(&client_from(&jane.can("get kubeconfig test", "")).await).await, "oidc:renewable");
 
+    check_block_spares_the_rest_of_the_group(&fixture, &people).await;
+    jane.can("get clusters dev", "dev");
+
     // The issuer ends a login whose refresh token is used twice.
     let kubeconfig = jane.kubeconfig();
     tokio::time::sleep(std::time::Duration::from_secs(1)).await;
@@ -77,6 +87,39 @@ async fn people_and_jobs_log_in_at_their_issuers() {
 
     fixture.operate("team remove shop --group oidc:team-a", "Removed");
     wait_for_rejection(&own).await;
+}
+
+/// Both people have only a kubeconfig with their ID token, so the platform has never seen them.
+async fn check_block_spares_the_rest_of_the_group(fixture: &Fixture, issuer: &Issuer) {
+    let with_token = async |user: &str| {
+        let mut kubeconfig = kube::config::Kubeconfig::read_from(fixture.env.kubeconfig()).expect("a kubeconfig");
+        kubeconfig.auth_infos[0].auth_info = serde_json::from_value(json!({"token": issuer.token(user)})).ok();
+        let path = fixture.env.path().join(format!("{user}.kubeconfig"));
+        std::fs::write(&path, serde_json::to_string(&kubeconfig).expect("JSON")).expect("a file");
+        (client(&path).await, format!("whoami --kubeconfig {}", path.display()))
+    };
+    let (of_omar, omar_signs_in) = with_token("omar").await;
+    let (of_ada, ada_signs_in) = with_token("ada").await;
+    assert_eq!(read_team(&of_omar).await, [200; 4]);
+
+    fixture.operate("block oidc:omar --allow-unknown", "Blocked");
+    assert_eq!(read_team(&of_omar).await, [403; 4]);
+
+    let _ = fixture.person("omar").command().args(omar_signs_in.split(' ')).output();
+    fixture.person("ada").can(&ada_signs_in, "Teams:       shop");
+    eventually(async || Some(read_team(&of_ada).await).filter(|codes| *codes == [200; 4]).ok_or("a refusal")).await;
+    assert_eq!(read_team(&of_omar).await, [403; 4], "a sign-in must not bring the role back");
+}
+
+/// Returns the status codes of reads that need each kind of the team's bindings.
+async fn read_team(client: &Client) -> [u16; 4] {
+    let all = ListParams::default();
+    [
+        code(Api::<Secret>::namespaced(client.clone(), "garden-shop").list(&all).await),
+        code(Api::<ConfigMap>::namespaced(client.clone(), "garden-shop").list(&all).await),
+        code(Api::<ClusterRequest>::namespaced(client.clone(), "garden-shop").list(&all).await),
+        code(Api::<Project>::all(client.clone()).get("shop").await),
+    ]
 }
 
 /// Starts a platform that trusts an issuer, and returns the arguments of its login command.

@@ -260,14 +260,13 @@ impl<'a> Case<'a> {
     /// The block holds against the person's valid ID token until it is lifted.
     async fn check_block(&self, leaving: Leaving, platform: Client) {
         let Case { fixture, person, team, user, .. } = self;
-        person.cannot("create cluster again", "blocked");
+        // An external API server knows nothing of the block, and only lacks the person's role.
+        let refusal = if is_external() { "forbidden" } else { "blocked" };
+        person.cannot("create cluster again", refusal);
+        person.cannot("get clusters own", user);
         person.cannot(&format!("get kubeconfig third -n {}", self.namespace), "");
         let secrets = Api::<Secret>::namespaced(platform, &self.namespace);
-        let refused = async || (code(secrets.list(&Default::default()).await) == 403).then_some(()).ok_or("Secrets");
-        eventually(refused).await;
-        if !is_external() {
-            person.cannot("get clusters own", "blocked");
-        }
+        assert_eq!(code(secrets.list(&Default::default()).await), 403);
         let (remove, unblock) = match leaving {
             Leaving::Removal => (format!("team remove {team} --user {user}"), format!("unblock {user} --team {team}")),
             _ => (format!("block {user}"), format!("unblock {user}")),

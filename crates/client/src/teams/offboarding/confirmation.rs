@@ -76,7 +76,7 @@ impl Confirmation {
         revocation::confirm(&self.scope.with_namespace(&access.namespace().unwrap_or_default()), access).await
     }
 
-    /// Waits until no cluster accepts a blocked user through the access of a group.
+    /// Waits until no cluster and no team admits a blocked user through a group.
     pub(super) async fn exclusion(&self, block: &UserBlock) -> anyhow::Result<()> {
         let check = async || match blocks::preview(&self.scope.platform, block).await {
             Ok(preview) if preview.open_through_group.is_empty() => WaitStatus::Done,
@@ -86,8 +86,7 @@ impl Confirmation {
             Err(error) => WaitStatus::Pending(errors::describe(&error)),
         };
         let waited = wait::poll(self.scope.deadline(), check).await;
-        waited
-            .map_err(|doubt| anyhow!("their tokens from a group's access may still work: {doubt}; run `allot doctor`"))
+        waited.map_err(|doubt| anyhow!("a group may still give them access: {doubt}; run `allot doctor`"))
     }
 }
 

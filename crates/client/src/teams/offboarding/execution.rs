@@ -88,9 +88,6 @@ impl Plan {
             }
         }
 
-        if self.group_uses.is_empty() {
-            return;
-        }
         let exclusion = match &self.block {
             Some(block) => confirmation.exclusion(block).await,
             None => return self.ends.retain(|line| !self.group_uses.contains(line)),

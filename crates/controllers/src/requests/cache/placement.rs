@@ -5,14 +5,16 @@ use std::sync::Arc;
 
 use allotment_api::catalog::{Shoot, Stored};
 use allotment_api::gardener::PACKAGE;
+use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::placement::Seed;
 use allotment_api::tenancy::names::COPIED_FROM;
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use allotment_core::placement::{Policy, ShootEntry};
 use allotment_core::requests::Step;
-use allotment_core::tenancy::{Team, TeamKey, TeamKind};
+use allotment_core::tenancy::{KNOWN_PEOPLE, KnownPeople, Team, TeamKind};
 use allotment_core::write::{Kind, Write};
 use allotment_framework::{Change, ObjectCache, ObjectKey, WatchOptions};
+use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::ObjectMeta;
 use kube::{Client, Resource};
 
@@ -27,6 +29,7 @@ pub(super) struct Objects {
     groups: ObjectCache<ProjectGroup>,
     bindings: ObjectCache<SeedBinding>,
     shoots: ObjectCache<ShootSeeds>,
+    config_maps: ObjectCache<ConfigMap>,
     trust: Trust,
     /// The number of changes that have affected the placement rule.
     revision: u64,
@@ -56,6 +59,7 @@ pub(crate) fn watch_placement(
     registry.watch::<Seed, _>(&cache);
     registry.watch::<Project, _>(&cache);
     registry.watch::<ProjectGroup, _>(&cache);
+    registry.watch_with(&cache, WatchOptions::<ConfigMap>::default().namespace(SYSTEM_NAMESPACE), identity);
     registry.watch_with(&cache, bindings, identity);
     registry.watch_with(&cache, shoots, ShootSeeds::new);
     Some(cache)
@@ -104,11 +108,6 @@ impl State {
         self.index.set_config_labels(package, &change.key.name, change.after.as_deref().map(K::meta));
     }
 
-    fn index_members(&mut self, key: &TeamKey, team: Option<Team<'_>>) {
-        let person = team.and_then(|team| team.other_person());
-        self.index.set_other_member(key.to_string(), person.map(|subject| subject.name.clone()));
-    }
-
     fn update_policy(&mut self, update: impl FnOnce(&mut Policy) -> bool) {
         self.index.update_placement(|policy| {
             let has_changed = update(policy);
@@ -154,7 +153,8 @@ impl Cached<State> for Project {
         state.update_policy(|policy| policy.set_project(&change.key.name, change.after.as_deref()));
         let is_admitted = state.placement.trust.admits("projects", change.after.as_deref());
         state.index.set_team(&change.key.name, change.after.clone(), is_admitted);
-        state.index_members(&TeamKind::Project.named(&change.key.name), change.after.as_deref().map(Team::from));
+        let team = change.after.as_deref().map(Team::from);
+        state.index.set_members(&TeamKind::Project.named(&change.key.name), team.as_ref());
     }
 
     fn enqueue(state: &State, queues: &Queues, _change: &Change<Self>) {
@@ -170,11 +170,24 @@ impl Cached<State> for ProjectGroup {
     fn index(state: &mut State, change: &Change<Self>) {
         let is_admitted = state.placement.trust.admits("projectgroups", change.after.as_deref());
         state.update_policy(|policy| policy.set_checked_group(&change.key.name, change.after.as_deref(), is_admitted));
-        state.index_members(&TeamKind::Group.named(&change.key.name), change.after.as_deref().map(Team::from));
+        let team = change.after.as_deref().map(Team::from);
+        state.index.set_members(&TeamKind::Group.named(&change.key.name), team.as_ref());
     }
 
     fn enqueue(state: &State, queues: &Queues, _change: &Change<Self>) {
         state.enqueue_owner_only_hosts(queues);
+    }
+}
+
+impl Cached<State> for ConfigMap {
+    fn objects(state: &mut State) -> &mut ObjectCache<Self> {
+        &mut state.placement.config_maps
+    }
+
+    fn index(state: &mut State, change: &Change<Self>) {
+        if change.key.name == KNOWN_PEOPLE {
+            state.index.set_known_people(KnownPeople::read(change.after.as_deref()));
+        }
     }
 }
 

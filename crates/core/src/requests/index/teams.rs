@@ -14,6 +14,7 @@ use super::RequestIndex;
 use crate::access::blocks::UserBlocks;
 use crate::access::people::namespaces_of;
 use crate::metadata::has_finalizer;
+use crate::tenancy::{KnownPeople, Team, TeamKey};
 use crate::write::ObjectKey;
 
 /// A Project, and whether it can be trusted.
@@ -34,6 +35,9 @@ pub(super) struct Teams {
     blocks: UserBlocks,
     /// One member beside the creator, for each Project and ProjectGroup that has one.
     other_members: BTreeMap<String, String>,
+    /// The groups among the members, for each Project and ProjectGroup that has one.
+    member_groups: BTreeMap<TeamKey, BTreeSet<String>>,
+    known_people: KnownPeople,
     trusts_issuer: bool,
 }
 
@@ -57,12 +61,33 @@ impl RequestIndex {
         self.teams.by_name.extend(new.map(|entry| (name.to_owned(), entry)));
     }
 
-    /// Records a person in a Project or ProjectGroup who has not created it. `team` has the kind and the name.
-    pub fn set_other_member(&mut self, team: String, member: Option<String>) {
-        match member {
-            Some(member) => self.teams.other_members.insert(team, member),
-            None => self.teams.other_members.remove(&team),
+    /// Records the members of a Project or ProjectGroup, or that it is gone.
+    pub fn set_members(&mut self, key: &TeamKey, team: Option<&Team<'_>>) {
+        match team.and_then(Team::other_person) {
+            Some(person) => self.teams.other_members.insert(key.to_string(), person.name.clone()),
+            None => self.teams.other_members.remove(&key.to_string()),
         };
+
+        let groups: BTreeSet<String> = team.into_iter().flat_map(Team::groups).map(str::to_owned).collect();
+        if groups.is_empty() {
+            self.teams.member_groups.remove(key);
+        } else {
+            self.teams.member_groups.insert(key.clone(), groups);
+        }
+    }
+
+    /// Returns whether a group has a role in any Project or ProjectGroup.
+    pub fn is_member_group(&self, group: &str) -> bool {
+        self.teams.member_groups.values().any(|groups| groups.contains(group))
+    }
+
+    /// Records the people whom the platform has seen in groups.
+    pub fn set_known_people(&mut self, people: KnownPeople) {
+        self.teams.known_people = people;
+    }
+
+    pub fn known_people(&self) -> &KnownPeople {
+        &self.teams.known_people
     }
 
     pub(crate) fn other_members(&self) -> impl Iterator<Item = (&String, &String)> {
@@ -93,6 +118,16 @@ impl RequestIndex {
     /// Returns the UserBlock that keeps a user out of a namespace.
     pub fn find_block(&self, namespace: &str, user: &str) -> Option<&ObjectKey> {
         self.teams.blocks.find(namespace, user)
+    }
+
+    /// Returns the UserBlock with this key.
+    pub fn block(&self, key: &ObjectKey) -> Option<&UserBlockSpec> {
+        self.teams.blocks.get(key)
+    }
+
+    /// Returns whether a user who is blocked in the namespace may be in the group.
+    pub fn may_have_blocked_user(&self, namespace: &str, group: &str) -> bool {
+        self.teams.blocks.may_be_in_group(namespace, group)
     }
 
     pub(crate) fn blocks(&self) -> &UserBlocks {

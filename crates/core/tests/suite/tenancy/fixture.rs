@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use allotment_api::requests::UserBlockSpec;
 use allotment_core::tenancy::{
-    Action, Affected, Plan, RbacObject, Resource, Snapshot, TeamKind, decide_binding, decide_group, decide_project,
-    decide_taints, without_new_members,
+    Action, Affected, KnownPeople, Plan, RbacObject, Resource, Snapshot, TeamKind, decide_binding, decide_group,
+    decide_project, decide_taints, without_new_members,
 };
 use allotment_core::write::ObjectKey;
 use allotment_machinery::patch::merge;
@@ -25,6 +26,12 @@ pub(super) struct Fixture {
     pub(super) is_later: bool,
     /// Whether the clusters of all teams are closed to other people.
     pub(super) is_closed: bool,
+    /// The time of the decisions.
+    pub(super) now: Timestamp,
+    /// Whether the API server is an external one.
+    pub(super) is_external: bool,
+    blocks: BTreeMap<ObjectKey, UserBlockSpec>,
+    known_people: KnownPeople,
     shoots: BTreeMap<ObjectKey, String>,
     clock: i64,
 }
@@ -67,6 +74,19 @@ impl Fixture {
         self.snapshot.set_shoot(&key(shoot), Some(Some(seed.to_owned())));
     }
 
+    pub(super) fn set_block(&mut self, name: &str, block: Option<UserBlockSpec>) {
+        self.snapshot.set_block(&key(name), block.as_ref());
+        self.blocks.remove(&key(name));
+        self.blocks.extend(block.map(|block| (key(name), block)));
+    }
+
+    /// Replaces the known people with these entries.
+    pub(super) fn set_known_people(&mut self, entries: &[Value]) {
+        let data: BTreeMap<_, _> = entries.iter().map(|entry| (entry["user"].to_string(), entry.to_string())).collect();
+        self.known_people = KnownPeople::read(decode(Some(&json!({"data": data}))).as_deref());
+        self.snapshot.set_known_people(self.known_people.clone());
+    }
+
     /// Reconciles the affected objects and returns the writes. A restart must then find nothing to do.
     pub(super) fn converge(&mut self) -> Vec<Plan> {
         let writes = self.drain();
@@ -87,9 +107,9 @@ impl Fixture {
                 queue.push((if team.kind == TeamKind::Group { decide_group } else { decide_project }, key(&team.name)));
             }
             let Some((decide, key)) = queue.pop() else { return writes };
-            let mut plan = decide(&self.snapshot, &key, Timestamp::UNIX_EPOCH);
+            let mut plan = decide(&self.snapshot, &key, self.now);
             if self.is_closed {
-                plan = plan.and_then(|plan| without_new_members(&self.snapshot, plan));
+                plan = plan.and_then(|plan| without_new_members(&self.snapshot, plan, self.now));
             }
             let Some(plan) = plan.filter(|plan| plan.not_before.is_none() || self.is_later) else { continue };
             match &plan.action {
@@ -107,8 +127,13 @@ impl Fixture {
         }
     }
 
-    fn restart(&mut self) {
+    pub(super) fn restart(&mut self) {
         self.snapshot = Snapshot::default();
+        self.snapshot.set_external(self.is_external);
+        self.snapshot.set_known_people(self.known_people.clone());
+        for (key, block) in &self.blocks {
+            self.snapshot.set_block(key, Some(block));
+        }
         for (resource, key) in self.objects.keys().cloned().collect::<Vec<_>>() {
             self.observe(resource, &key);
         }
