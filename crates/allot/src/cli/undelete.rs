@@ -24,7 +24,7 @@ Examples:
 
 Works for a logical or virtual cluster until the deadline that `allot get clusters` shows. The cluster gets its settings \
 back. Today's rules and quotas apply. Earlier tokens stay invalid and shares do not return, but an AccessRequest \
-from a manifest applies again. You get new access and a kubeconfig. The cluster's token Secrets, and the webhooks that the \
+from a manifest gets new credentials, unless another user wrote it for a person. You get new access and a kubeconfig. The cluster's token Secrets, and the webhooks that the \
 deletion has stopped, then belong to that access.")]
 pub(crate) struct UndeleteCluster {
     #[command(flatten)]

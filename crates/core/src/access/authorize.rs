@@ -111,6 +111,7 @@ pub(crate) fn authorize(index: &RequestIndex, request: &AccessRequest, now: Time
     }
     // These checks apply only to new access. Existing access is kept, for example while its Cluster is unhealthy.
     if !is_active {
+        check_is_for_this_cluster(index, request, &reference)?;
         check_usable(&key, cluster)?;
         super::other_people::check_withdrawal(index, request, &key)?;
         if let Some(message) = index.deny_access_by_location(cluster, namespace) {
@@ -440,6 +441,23 @@ fn check_needs_no_prefix_policy(key: &ObjectKey, request: &AccessRequest) -> Res
     let message = format!(
         "spec.permissions: the verb {verb:?} is not available cluster-wide, because Cluster {key} is shared and its \
          provider manages access, so name prefixes are not enforced; set a namespace, or request a dedicated cluster"
+    );
+    Err(Refused::new(AccessReason::NotAllowed, message))
+}
+
+/// Keeps a person's access from passing to another user's cluster with the name of a deleted one.
+fn check_is_for_this_cluster(
+    index: &RequestIndex,
+    request: &AccessRequest,
+    reference: &Reference,
+) -> Result<(), Refused> {
+    let Reference::Request(key) = reference else { return Ok(()) };
+    if !index.request(key).is_some_and(|target| super::holders::is_for_earlier_cluster(request, target)) {
+        return Ok(());
+    }
+    let message = format!(
+        "another user has created or undeleted ClusterRequest {key} after this access was requested; to give access \
+         to that cluster, delete and re-create the AccessRequest"
     );
     Err(Refused::new(AccessReason::NotAllowed, message))
 }

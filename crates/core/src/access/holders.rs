@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use allotment_api::names;
 use allotment_api::reasons::AccessReason;
-use allotment_api::requests::{AccessRequest, AccessSubject, AccessType, SubjectKind};
+use allotment_api::requests::{AccessRequest, AccessSubject, AccessType, ClusterRequest, SubjectKind};
 use allotment_api::tenancy::names::{CREATOR, team_of_invited};
 use allotment_api::tenancy::{InvitationState, Role};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -77,6 +77,22 @@ pub(super) fn check(index: &RequestIndex, request: &AccessRequest) -> Result<(),
         ));
     }
     Ok(())
+}
+
+/// Returns whether a person's access is older than a ClusterRequest that another user has created or undeleted.
+///
+/// Its requester then meant an earlier cluster with that name. One user's manifests keep working together, and so does
+/// a token without a holder, which only the readers of its new Secret get.
+pub fn is_for_earlier_cluster(access: &AccessRequest, cluster: &ClusterRequest) -> bool {
+    let is_older = access.metadata.creation_timestamp < cluster.metadata.creation_timestamp;
+    if !is_older || holder_of(access).is_none() {
+        return false;
+    }
+
+    let undeleter = metadata::annotation(&cluster.metadata, names::UNDELETED_BY);
+    let author = undeleter.or_else(|| metadata::annotation(&cluster.metadata, names::CREATED_BY));
+    let requester = access.spec.requested_by.as_ref();
+    author.zip(requester).is_some_and(|(author, requester)| author != requester.username)
 }
 
 /// The reason why a holder may no longer have access.

@@ -63,7 +63,7 @@ pub use renewal::OPENMCP_USER;
 /// The rules for the access of people.
 pub mod people {
     pub use super::blocks::{describe_block, may_be_in_group};
-    pub use super::holders::{OWN_TOKEN_SUFFIX, holder_of, namespaces_of};
+    pub use super::holders::{OWN_TOKEN_SUFFIX, holder_of, is_for_earlier_cluster, namespaces_of};
     pub use super::other_people::OtherAccess;
     pub use super::secret_reader::secret_reader_rbac;
     pub use super::shared_files::is_named_as_share;

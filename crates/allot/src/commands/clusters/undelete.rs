@@ -8,6 +8,7 @@ use allotment_client::access::roles::Role;
 use allotment_client::calls::scope::Scope;
 use allotment_client::clusters::creation::undelete;
 use allotment_client::connection::{self, Target};
+use allotment_core::access::people::is_for_earlier_cluster;
 use allotment_system::exit::Outcome;
 use allotment_views::lifetimes::describe;
 use jiff::Timestamp;
@@ -57,7 +58,7 @@ pub(crate) async fn run(target: &Target, arguments: UndeleteCluster) -> Outcome 
         let arguments = scope.arguments(&older.cluster.name);
         note(&format!("To get {}, run `allot undelete cluster {arguments} --as NAME`.", older.describe_origin()));
     }
-    warn_about_other_access(&scope, &request, &own.name).await;
+    list_other_access(&scope, &request, &own.name).await;
     if let Some(deadline) = describe(&request, Timestamp::now()) {
         note(&format!("It expires {deadline}."));
     }
@@ -65,16 +66,17 @@ pub(crate) async fn run(target: &Target, arguments: UndeleteCluster) -> Outcome 
     Ok(())
 }
 
-/// Names the AccessRequests that have outlived the deletion, and so apply to the cluster again.
-async fn warn_about_other_access(scope: &Scope, request: &ClusterRequest, own: &str) {
+/// Names the AccessRequests that have outlived the deletion, and so get new credentials.
+async fn list_other_access(scope: &Scope, request: &ClusterRequest, own: &str) {
     let Ok(all) = scope.api::<AccessRequest>().list(&ListParams::default()).await else { return };
     let cluster = request.clone().status.and_then(|status| status.cluster_ref).map(|cluster| cluster.name);
     for access in all.into_iter().filter(|access| access.name_any() != own) {
         let names_request = access.spec.request_ref.as_ref().is_some_and(|it| it.name == request.name_any());
+        let names_request = names_request && !is_for_earlier_cluster(&access, request);
         let names_cluster = access.spec.cluster_ref.as_ref().is_some_and(|it| Some(&it.name) == cluster.as_ref());
         if names_request || names_cluster {
             let name = access.name_any();
-            note(&format!("warning: AccessRequest {name} gives access to it too; delete that if it should not"));
+            note(&format!("AccessRequest {name} still names the cluster, and gets new credentials."));
         }
     }
 }

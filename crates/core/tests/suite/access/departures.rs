@@ -2,23 +2,20 @@
 
 use std::sync::Arc;
 
-use allotment_api::names::{LOCAL_FINALIZER, SIGN_INS};
+use allotment_api::names::{CREATED_BY, LOCAL_FINALIZER, SIGN_INS, UNDELETED_BY};
 use allotment_api::requests::UserBlockSpec;
 use allotment_core::write::ObjectKey;
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, access, cluster_of, fixture, pods};
+use crate::store::request;
 
 const GRANTED: (&str, &str) = ("Granted", "Success");
 
 /// Returns a logical cluster that `ann` and `bob` have used through the group `staff`, a member of its team.
 fn shared_with_group() -> Fixture {
     let mut fixture = fixture();
-    let reference = cluster_of(&fixture, "own");
-    let [namespace, name] = ["namespace", "name"].map(|field| reference[field].as_str().unwrap());
-    let mut cluster = fixture.store.get("Cluster", namespace, name).unwrap().clone();
-    cluster["metadata"]["finalizers"].as_array_mut().unwrap().push(LOCAL_FINALIZER.into());
-    fixture.store.put(cluster);
+    make_logical(&mut fixture);
     set_members(&mut fixture, json!([{"kind": "Group", "name": "staff", "role": "admin"}]));
 
     let sign_in = json!({"at": fixture.store.time()});
@@ -27,6 +24,14 @@ fn shared_with_group() -> Fixture {
     fixture.store.put(request);
     fixture.expect("team", "staff", GRANTED);
     fixture
+}
+
+fn make_logical(fixture: &mut Fixture) {
+    let reference = cluster_of(fixture, "own");
+    let [namespace, name] = ["namespace", "name"].map(|field| reference[field].as_str().unwrap());
+    let mut cluster = fixture.store.get("Cluster", namespace, name).unwrap().clone();
+    cluster["metadata"]["finalizers"].as_array_mut().unwrap().push(LOCAL_FINALIZER.into());
+    fixture.store.put(cluster);
 }
 
 fn share(kind: &str, name: &str) -> Value {
@@ -65,4 +70,41 @@ fn removal_of_the_group_unbinds_its_people_unless_they_have_other_access() {
     fixture.expect("team", "staff", ("Denied", "NotAllowed"));
 
     assert_eq!(unbindings(&fixture), ["bob"]);
+}
+
+#[test]
+fn persons_access_passes_only_to_a_later_cluster_of_its_requester() {
+    let denied = ("Denied", "NotAllowed");
+    for (authors, expected) in [
+        (json!({CREATED_BY: "ann"}), GRANTED),
+        (json!({CREATED_BY: "bob"}), denied),
+        (json!({CREATED_BY: "bob", UNDELETED_BY: "ann"}), GRANTED),
+        (json!({CREATED_BY: "ann", UNDELETED_BY: "bob"}), denied),
+    ] {
+        let mut fixture = fixture();
+        make_logical(&mut fixture);
+        let job = access("team", "job", json!({"requestRef": {"name": "own"}, "permissions": []}));
+        for mut access in [share("User", "guest"), job] {
+            access["spec"]["requestedBy"] = json!({"username": "ann"});
+            fixture.store.put(access);
+        }
+        fixture.expect("team", "guest", GRANTED);
+
+        fixture.store.delete(&("ClusterRequest".to_owned(), ObjectKey::new("team", "own")));
+        fixture.converge_requests();
+        fixture.expect("team", "guest", ("Pending", "RequestNotFound"));
+        fixture.converge_requests();
+
+        fixture.store.now += 1;
+        let mut later = request("team", "own", json!({"purposes": ["mcp"]}));
+        later["metadata"]["annotations"] = authors;
+        fixture.store.put(later);
+        fixture.converge_requests();
+        fixture.store.provision();
+        fixture.converge_requests();
+        make_logical(&mut fixture);
+
+        fixture.expect("team", "guest", expected);
+        fixture.expect("team", "job", GRANTED);
+    }
 }
