@@ -10,6 +10,7 @@ use allotment_api::{catalog, controlplanes, hosts};
 use allotment_apiserver::auth::UserInfo;
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::{ApiError, ErrorSubject};
+use allotment_controllers::Controllers;
 use allotment_controllers::dependents::part_of_cluster;
 use allotment_core::dependents::{Item, describe};
 use allotment_core::tenancy::outlives_team;
@@ -84,13 +85,20 @@ impl InProcessAdmission for DependentsAdmission {
             return Ok(Vec::new());
         }
         let Some(intent) = Intent::of(request) else { return Ok(Vec::new()) };
-        let Some(client) = self.0.client() else { return Ok(Vec::new()) };
-        let dependents = with_timeout(self.dependents(client, request)).await?;
+        let Some(subject) = subject(request) else { return Ok(Vec::new()) };
+        let is_administrator = self.0.config.is_platform(&caller(request.user));
+        let Some((client, controllers)) = self.0.client().zip(self.0.controllers.with_complete_index()) else {
+            // An administrator must be able to remove an object that keeps the caches from syncing.
+            let is_never_rejected = intent == Intent::Repoint || (intent == Intent::Force && is_administrator);
+            return if is_never_rejected { Ok(Vec::new()) } else { Err(LookupError::NoClient.into()) };
+        };
+
+        let dependents = with_timeout(find_dependents(&controllers, client, &subject, request)).await?;
         if dependents.is_empty() {
             return Ok(Vec::from_iter(self.provider_warning(request, intent)));
         }
         let lookups = async {
-            if self.0.config.is_platform(&caller(request.user)) {
+            if is_administrator {
                 return Ok((describe(&dependents, |_| true), true));
             }
             let names = describe_for(client, request.user, &dependents).await?;
@@ -149,23 +157,25 @@ impl DependentsAdmission {
             format!("ClusterProvider {name} has Clusters; its deletion waits for them, and it creates no more")
         })
     }
+}
 
-    async fn dependents(&self, client: &Client, request: &AdmissionRequest<'_>) -> Result<BTreeSet<Item>, LookupError> {
-        // Until the caches have synced, only the finalizers protect the dependents.
-        let controllers = self.0.controllers.with_complete_index();
-        let Some((controllers, subject)) = controllers.zip(subject(request)) else { return Ok(BTreeSet::new()) };
-        let mut dependents = controllers.dependents(client, &subject).await.map_err(failed("its dependents"))?;
-        if let Item::Namespace(name) = &subject
-            && request.group == catalog::GROUP
-            && !dependents.is_empty()
-        {
-            let namespace = get_metadata(&Api::<Namespace>::all(client.clone()), name).await;
-            if namespace.map_err(failed(&subject))?.is_none_or(|it| outlives_team(&it, &metadata(request))) {
-                dependents.clear();
-            }
+async fn find_dependents(
+    controllers: &Controllers,
+    client: &Client,
+    subject: &Item,
+    request: &AdmissionRequest<'_>,
+) -> Result<BTreeSet<Item>, LookupError> {
+    let mut dependents = controllers.dependents(client, subject).await.map_err(failed("its dependents"))?;
+    if let Item::Namespace(name) = subject
+        && request.group == catalog::GROUP
+        && !dependents.is_empty()
+    {
+        let namespace = get_metadata(&Api::<Namespace>::all(client.clone()), name).await;
+        if namespace.map_err(failed(subject))?.is_none_or(|it| outlives_team(&it, &metadata(request))) {
+            dependents.clear();
         }
-        Ok(dependents)
     }
+    Ok(dependents)
 }
 
 fn subject(request: &AdmissionRequest<'_>) -> Option<Item> {

@@ -2,6 +2,7 @@
 
 use std::pin::pin;
 
+use allotment_api::names::FORCE_DELETE;
 use allotment_framework::ObjectKey;
 use allotment_pki::login::block_name;
 
@@ -87,6 +88,21 @@ async fn write_fails_with_the_cause_if_the_caches_do_not_sync() {
     assert_eq!(new.user("alice", GROUP_AUTHENTICATED).send("POST", CONFIG_MAPS, named("m")).await.0, 503);
     // An administrator can still repair the platform.
     new.admin().create(CONFIG_MAPS, named("m")).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn deletion_must_be_forced_while_its_dependents_are_unknown() {
+    let (Fixture { new, .. }, _landscape) = Fixture::start().await;
+    let admin = new.admin();
+    let secrets = "/api/v1/namespaces/allot-system/secrets";
+    let secret = format!("{secrets}/host");
+    admin.create(secrets, named("host")).await;
+
+    let (code, status) = admin.send("DELETE", &secret, Value::Null).await;
+    assert_eq!(code, 503, "{status}");
+
+    admin.succeed("PATCH", &secret, json!({"metadata": {"annotations": {FORCE_DELETE: "true"}}})).await;
+    admin.delete(&secret).await;
 }
 
 #[tokio::test(start_paused = true)]
