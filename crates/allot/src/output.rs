@@ -15,7 +15,7 @@ pub(crate) use allotment_views::format::{json, lines, pretty, table, yaml};
 
 /// Writes text that contains a credential. If stdout is a file, only its owner can then read it.
 pub(crate) fn credential(text: &str) -> Outcome {
-    protect_stdout();
+    protect_stdout()?;
     data(text)
 }
 

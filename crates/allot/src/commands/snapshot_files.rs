@@ -133,7 +133,7 @@ fn private_stdout() -> Result<File, Failure> {
     if io::stdout().is_terminal() {
         return Err(Failure::new(Code::Usage, "standard output is a terminal; redirect it to a file or a program"));
     }
-    protect_stdout();
+    protect_stdout()?;
     Ok(File::from(io::stdout().as_fd().try_clone_to_owned()?))
 }
 

@@ -1,6 +1,6 @@
 //! Writes and removes the kubeconfig file of one cluster. A file with any other content is never touched.
 
-use std::fs::{File, Permissions};
+use std::fs::{File, Metadata, Permissions};
 use std::os::fd::AsFd as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use allotment_pki::token_digest;
 use allotment_system::daemon::Daemon;
 use allotment_system::exit::Outcome;
 use allotment_system::{paths, terminal};
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, anyhow, bail};
 
 use crate::access::merge::file::{read_optional, replace};
 use crate::calls::scope::Scope;
@@ -75,14 +75,30 @@ pub fn is_stdout(path: &Path) -> bool {
 }
 
 /// Makes stdout private if it is a file. Under the usual umask, a shell creates it readable by every local user.
-pub fn protect_stdout() {
-    let Ok(file) = std::io::stdout().as_fd().try_clone_to_owned().map(File::from) else { return };
-    let mode = file.metadata().ok().filter(|it| it.is_file()).map(|it| it.permissions().mode());
-    if let Some(mode) = mode.filter(|mode| mode & 0o077 != 0)
-        && let Err(error) = file.set_permissions(Permissions::from_mode(mode & 0o700))
-    {
-        terminal::note(&format!("warning: cannot make the output file private, so others may read it: {error}"));
+pub fn protect_stdout() -> anyhow::Result<()> {
+    let file = File::from(std::io::stdout().as_fd().try_clone_to_owned()?);
+    let metadata = file.metadata()?;
+    if !metadata.is_file() || is_private(&metadata) {
+        return Ok(());
     }
+
+    let refusal = |cause: String| {
+        anyhow!(
+            "cannot make the output file private, so nothing was written: {cause}\n\
+             hint: Redirect the output to a new file of your own. To use this file anyway, pipe the output through `cat`."
+        )
+    };
+    let private = Permissions::from_mode(metadata.permissions().mode() & 0o700);
+    file.set_permissions(private).map_err(|error| refusal(error.to_string()))?;
+    if !is_private(&file.metadata()?) {
+        return Err(refusal("its file system ignores permissions".to_owned()));
+    }
+    Ok(())
+}
+
+fn is_private(metadata: &Metadata) -> bool {
+    const GROUP_AND_OTHERS: u32 = 0o077;
+    metadata.permissions().mode() & GROUP_AND_OTHERS == 0
 }
 
 /// Checks that the file may be overwritten, and returns its content.
@@ -106,7 +122,7 @@ pub fn check(path: &Path) -> anyhow::Result<Option<String>> {
 /// Writes the file atomically with mode 0600.
 pub fn write(path: &Path, text: &str) -> Outcome {
     if is_stdout(path) {
-        protect_stdout();
+        protect_stdout()?;
         return terminal::data(text);
     }
     let before = check(path)?;
@@ -116,7 +132,7 @@ pub fn write(path: &Path, text: &str) -> Outcome {
     {
         return Ok(());
     }
-    Err(anyhow::anyhow!("another process modified {}; run this command again", path.display()).into())
+    Err(anyhow!("another process modified {}; run this command again", path.display()).into())
 }
 
 /// Removes the file, unless the user has added entries to it.

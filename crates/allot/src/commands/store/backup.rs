@@ -117,7 +117,7 @@ impl Output {
         match self {
             Output::File(file) => file.publish(),
             Output::Stdout(mut file) => {
-                allotment_client::access::kubeconfig_file::protect_stdout();
+                allotment_client::access::kubeconfig_file::protect_stdout().map_err(io::Error::other)?;
                 file.rewind()?;
                 io::copy(&mut file, &mut io::stdout().lock())?;
                 io::stdout().flush()
