@@ -6,7 +6,7 @@
  * @typedef {object} Profile
  * @property {string} [secret] The secret of the client `allot`.
  * @property {string[]} scopes The only scopes that the issuer knows.
- * @property {Record<string, string>} [metadata] More fields of the discovery document.
+ * @property {Record<string, string | undefined>} [metadata] Fields that the discovery document gains or lacks.
  * @property {(query: URLSearchParams) => string | undefined} [refusal] The error with which a login in the browser ends.
  * @property {Record<string, string>} [errors] Replaces errors of the token endpoint.
  */
@@ -22,7 +22,7 @@ export const profiles = {
   },
   entra: {
     scopes: ["openid", "profile", "email", "offline_access"],
-    metadata: { cloud_instance_name: "microsoftonline.com" },
+    metadata: { cloud_instance_name: "microsoftonline.com", revocation_endpoint: undefined },
     // In this tenant, only an administrator can consent.
     refusal: (query) => (query.get("prompt") === "consent" ? "consent_required" : undefined),
   },

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::creation::{Method, SignIn};
 pub use self::id_token::{IdToken, size_problem};
-pub use self::issuer::{Challenge, Issuer, IssuerError, IssuerOptions, Tokens, read_flag_file};
+pub use self::issuer::{Challenge, Issuer, IssuerError, IssuerOptions, Revocation, Tokens, read_flag_file};
 pub(crate) use self::server::call;
 pub use self::server::login_command;
 

@@ -5,7 +5,7 @@ use allotment_client::access::merge;
 use allotment_client::access::sign_in;
 use allotment_client::calls::errors;
 use allotment_client::connection::{self, Target};
-use allotment_client::login::{Login, Method, SignIn};
+use allotment_client::login::{Login, Method, Revocation, SignIn};
 use allotment_client::teams::team_list;
 use allotment_machinery::printable::sanitize;
 use allotment_system::exit::{Code, Failure, Outcome};
@@ -54,8 +54,9 @@ pub(super) async fn logout(arguments: cli::Logout) -> Outcome {
     if login.is_invited() && !arguments.yes && merge::can_prompt() && !merge::confirm(&question)? {
         return Err(anyhow!("you are still logged in").into());
     }
-    if let Err(error) = login.revoke().await {
-        let cause = errors::describe(&error);
+    let revocation = login.revoke().await;
+    if let Err(error) = &revocation {
+        let cause = errors::describe(error);
         // Only the files can revoke the login later.
         if !arguments.force {
             let fix = "try again, or pass --force to delete its files although a copy of them would still work";
@@ -70,6 +71,13 @@ pub(super) async fn logout(arguments: cli::Logout) -> Outcome {
     note(&format!("Logged out of {url}."));
     for other in Login::all().iter().filter(|_| Login::current().is_none()).map(|login| &login.server().url) {
         note(&format!("To use your login to {other}, run `allot login {other}`."));
+    }
+
+    // Keeping the files would not help, because a later attempt cannot revoke the login either.
+    if matches!(revocation, Ok(Revocation::Unsupported)) && !arguments.force {
+        let message = "the issuer cannot revoke refresh tokens, so a copy of the login's files would still work\n\
+                       hint: If one may exist, end your sessions at the issuer. With --force, a logout accepts this.";
+        return Err(Failure::new(Code::AccessRemains, message));
     }
     Ok(())
 }

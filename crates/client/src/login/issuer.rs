@@ -67,6 +67,14 @@ pub struct Challenge {
     pub verifier: String,
 }
 
+/// The result of ending a login.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Revocation {
+    Done,
+    /// The issuer has no revocation endpoint, so the refresh token stays valid.
+    Unsupported,
+}
+
 /// The result of a login or renewal.
 pub struct Tokens {
     pub id: IdToken,
@@ -207,12 +215,13 @@ impl Issuer {
     }
 
     /// Makes a refresh token invalid, if the issuer can.
-    pub async fn revoke(&self, refresh: RefreshToken) -> anyhow::Result<()> {
-        let Some(url) = self.endpoint("revocation_endpoint") else { return Ok(()) };
+    pub async fn revoke(&self, refresh: RefreshToken) -> anyhow::Result<Revocation> {
+        let Some(url) = self.endpoint("revocation_endpoint") else { return Ok(Revocation::Unsupported) };
         let client = self.client.clone().set_revocation_url(RevocationUrl::new(url)?);
         let revoked =
             client.revoke_token(refresh.into())?.request_async(&|request: HttpRequest| send(&self.http, request)).await;
-        revoked.map_err(|_| anyhow!("the issuer did not revoke the refresh token"))
+        revoked.map_err(|_| anyhow!("the issuer did not revoke the refresh token"))?;
+        Ok(Revocation::Done)
     }
 
     /// Exchanges an authorization code for tokens.

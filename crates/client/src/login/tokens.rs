@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::server::{Refused, call};
-use super::{Issuer, IssuerError, IssuerOptions, Login, Source, read, size_problem, write};
+use super::{Issuer, IssuerError, IssuerOptions, Login, Revocation, Source, read, size_problem, write};
 use crate::access::sign_in;
 
 /// The delay after a renewal that failed while the token was valid, so that an outage slows down few commands.
@@ -163,19 +163,19 @@ impl Login {
     }
 
     /// Ends the login at the platform or at the issuer.
-    pub async fn revoke(&self) -> anyhow::Result<()> {
+    pub async fn revoke(&self) -> anyhow::Result<Revocation> {
         match &self.state.source {
             Source::Invitation { secret } => {
                 match call(&self.state.server, REVOKE_PATH, None, Some(json!({"code": secret}))).await {
                     // The platform refuses a login that has already ended.
-                    Err(error) if error.is::<Refused>() => Ok(()),
-                    result => result,
+                    Err(error) if error.is::<Refused>() => Ok(Revocation::Done),
+                    result => result.map(|()| Revocation::Done),
                 }
             }
             Source::Issuer { issuer, refresh: Some(refresh), .. } => {
                 self.issuer(issuer, 0).await?.revoke(RefreshToken::new(refresh.clone())).await
             }
-            _ => Ok(()),
+            _ => Ok(Revocation::Done),
         }
     }
 

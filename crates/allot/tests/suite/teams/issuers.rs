@@ -164,5 +164,13 @@ async fn people_log_in_at_issuers_like_google_entra_id_and_dex() {
         issuer.disable("renewable");
         expire();
         jane.cannot("whoami", "your login has expired");
+
+        if profile == "entra" {
+            let mut command = jane.command();
+            command.env("BROWSER", issuer.browser("other-renewable"));
+            check_command(&mut command, &login, 0, "Logged in");
+            check_command(&mut jane.command(), "logout", 3, "cannot revoke refresh tokens");
+            jane.can("logout", "not logged in");
+        }
     }
 }
