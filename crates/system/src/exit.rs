@@ -17,6 +17,9 @@ Exit codes:
        `catalog lint`, `catalog diff --exit-code`: the check could not run.
        `release lint`, `release diff`: the check could not run.
     3  `team remove`, `team add`, `block`: the person is removed or demoted, but can still use what the command has listed.
+       `share`: the access is revoked or lowered, but the cluster cannot end what the command has listed.
+       `logout`: the login is deleted, but its issuer cannot revoke a copy of it.
+    4  `bootstrap`, `certs --rotate`, `controlplane backup`, `uninstall`: the result lacks what the command has named.
    64  Usage error (the checks above use 2).
   130  Interrupted by Ctrl-C before finishing.
 
@@ -43,8 +46,10 @@ pub enum Code {
     Failed = 1,
     /// A request was denied, or a check could not run.
     Denied = 2,
-    /// A removed or demoted person can still use something that the platform cannot end.
+    /// A removal, a revocation or a logout has left something usable that the platform cannot end.
     AccessRemains = 3,
+    /// The command has done only a part of its work.
+    Partial = 4,
     /// Another process has locked the data directory.
     DataDirInUse = 10,
     /// The data directory belongs to another program or platform.

@@ -18,7 +18,7 @@ use allotment_system::signal::stop_signal;
 use anyhow::{Context as _, Result};
 
 use crate::cli::{self, Bootstrap, ExplainFormat};
-use crate::output::{self, note};
+use crate::output;
 
 /// Sets up the landscape, or continues an earlier run.
 pub(crate) async fn run(target: &Target, mut arguments: Bootstrap) -> Outcome {
@@ -70,7 +70,8 @@ fn print(report: &Report, format: ExplainFormat) -> Outcome {
     output::report(format, report, || describe(report))?;
     if !report.pending.is_empty() {
         let objects = report.pending.join(", ");
-        note(&format!("warning: not applied yet: {objects}; run this command again once the controllers run"));
+        let message = format!("not applied yet: {objects}; run this command again once the controllers run");
+        return Err(Failure::new(Code::Partial, message));
     }
     Ok(())
 }

@@ -8,7 +8,7 @@ use allotment_client::calls::listing;
 use allotment_client::clusters::certificates::{self, SecretSummary};
 use allotment_client::clusters::control_planes::get_control_plane;
 use allotment_client::connection::{PlatformClient, Target};
-use allotment_system::exit::Outcome;
+use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_views::control_plane::condition;
 use allotment_views::format::age;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -26,12 +26,15 @@ pub(crate) async fn run(target: &Target, arguments: Certs) -> Outcome {
     let platform = PlatformClient::connect(target).await?;
     let client = &platform.client;
     let namespace = arguments.namespace.as_deref().unwrap_or(&platform.namespace);
+    let mut skipped = Vec::new();
     let planes = match &arguments.name {
         None => listing::all(&platform, (!arguments.all_namespaces).then_some(namespace)).await?,
         Some(name) => {
             let mut ncp = get_control_plane(client, namespace, name).await?;
             if let Some(rotation) = arguments.rotate {
-                ncp = rotate::run(client, &ncp, rotation, arguments.timeout).await?;
+                let rotated = rotate::run(client, &ncp, rotation, arguments.timeout).await?;
+                ncp = rotated.plane;
+                skipped = rotated.skipped;
             }
             vec![ncp]
         }
@@ -56,7 +59,13 @@ pub(crate) async fn run(target: &Target, arguments: Certs) -> Outcome {
     let resource_names: Vec<_> = secrets.iter().map(resource_name).collect();
     output::object(&secrets, arguments.output, &resource_names.join("\n"), || {
         table(&secrets, &arguments, Timestamp::now())
-    })
+    })?;
+
+    if !skipped.is_empty() {
+        let message = format!("the rotation is partial, because these Secrets kept their keys: {}", skipped.join(", "));
+        return Err(Failure::new(Code::Partial, message));
+    }
+    Ok(())
 }
 
 /// Reports what the Secrets themselves do not show.

@@ -232,9 +232,7 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
         Command::Cp(CpCommand::Kubeconfig(arguments)) => {
             Box::pin(with_timeout(arguments.timeout, Box::pin(cp::kubeconfig::run(target, arguments))))
         }
-        Command::Cp(CpCommand::Backup(arguments)) => {
-            Box::pin(async move { Ok(cp::backup::run(target, arguments).await?) })
-        }
+        Command::Cp(CpCommand::Backup(arguments)) => Box::pin(cp::backup::run(target, arguments)),
         Command::Cp(CpCommand::Restore(arguments)) => {
             Box::pin(async move { Ok(cp::restore::run(target, arguments).await?) })
         }

@@ -66,25 +66,26 @@ pub(super) async fn run(target: &Target, arguments: Uninstall) -> Outcome {
         remove_directory(&dir.join("control-planes"))?;
         remove_directory(&dir)?;
     }
+    for url in Login::all().iter().map(|login| &login.server().url) {
+        note(&format!("Your login to {url} stays. To end it, run `allot logout {url}`."));
+    }
     if let Some(programs) = programs {
         remove_programs(&programs)?;
     }
     note("Deleted the local data. To remove allot itself, delete its executable.");
-    for url in Login::all().iter().map(|login| &login.server().url) {
-        note(&format!("Your login to {url} stays. To end it, run `allot logout {url}`."));
-    }
     Ok(())
 }
 
 /// Deletes the downloaded programs, unless a platform with another data directory runs one of them.
-fn remove_programs(dir: &Path) -> anyhow::Result<()> {
-    let Some(program) = find_running_program(dir) else { return remove_directory(dir) };
-    note(&format!(
-        "warning: {} stays, because {} is running. Stop its platform, and run this command again.",
+fn remove_programs(dir: &Path) -> Outcome {
+    let Some(program) = find_running_program(dir) else { return Ok(remove_directory(dir)?) };
+    let message = format!(
+        "the platform's data is deleted, but {} stays, because {} is running; stop its platform, and run this command \
+         again",
         dir.display(),
         program.display()
-    ));
-    Ok(())
+    );
+    Err(Failure::new(Code::Partial, message))
 }
 
 fn find_running_program(dir: &Path) -> Option<PathBuf> {
@@ -116,7 +117,7 @@ mod tests {
         assert!(Command::new("cp").arg("/bin/cat").arg(&program).status().unwrap().success());
         let mut process = Command::new(&program).stdin(Stdio::piped()).spawn().unwrap();
 
-        remove_programs(&dir).unwrap();
+        assert_eq!(remove_programs(&dir).unwrap_err().code, Code::Partial);
         assert!(program.exists());
 
         // This closes its input.

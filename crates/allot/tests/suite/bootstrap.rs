@@ -210,6 +210,13 @@ async fn landscape_moves_despite_kills_and_a_rollback() {
     let forged = serde_json::from_value(forged).expect("an AccessRequest");
     assert_eq!(code(access.create(&PostParams::default(), &forged).await), 500, "nothing bypasses admission");
 
+    // A new object must wait for the controllers.
+    let purpose = json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "Purpose",
+        "metadata": {"name": "added"}, "spec": {"dedicated": true}});
+    fixture.write_file(&[purpose]);
+    let partial = fixture.bootstrap(&[]);
+    assert!(partial.status.code() == Some(4) && stderr(&partial).contains("not applied yet"), "{partial:?}");
+
     let controllers = fixture.start_controllers(&report).await;
     fixture.assert_works(&before).await;
     wait_for_deletion(&accounts, &old_account).await;
@@ -219,9 +226,6 @@ async fn landscape_moves_despite_kills_and_a_rollback() {
     let purposes = Api::<Purpose>::all(admin.clone());
     purposes.delete("mcp", &DeleteParams::default()).await.expect("the deletion succeeds");
     create(&Api::<Node>::all(admin.clone()), json!({"metadata": {"name": "worker"}})).await;
-    let purpose = json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "Purpose",
-        "metadata": {"name": "added"}, "spec": {"dedicated": true}});
-    fixture.write_file(&[purpose]);
     let admin_kubeconfig = || std::fs::read(fixture.source.data().join("platform.kubeconfig")).expect("a kubeconfig");
     let earlier = admin_kubeconfig();
     let report = fixture.complete(&["--image", "registry.example/allot:2"]);

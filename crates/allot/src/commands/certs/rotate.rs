@@ -18,13 +18,20 @@ use serde_json::json;
 use crate::cli::Rotation;
 use crate::output::note;
 
-/// Returns the control plane after the rotation. If the same rotation is in progress, only waits for it.
+/// The result of a rotation.
+pub(super) struct Rotated {
+    pub(super) plane: NestedControlPlane,
+    /// The managed Secrets that kept their keys. Supplied ones do not count, because the user has chosen to own them.
+    pub(super) skipped: Vec<String>,
+}
+
+/// Rotates the keys. If the same rotation is in progress, only waits for it.
 pub(super) async fn run(
     client: &Client,
     ncp: &NestedControlPlane,
     rotation: Rotation,
     timeout: Duration,
-) -> Result<NestedControlPlane> {
+) -> Result<Rotated> {
     let namespace = ncp.namespace().unwrap_or_default();
     let name = ncp.name_any();
     let target = rotation.as_str();
@@ -54,10 +61,15 @@ pub(super) async fn run(
     };
     let ncp = wait::until(api, &name, timeout, check).await;
     let ncp = ncp.map_err(|failure| failure.error.context("stopped waiting, but the rotation continues"))?;
-    let skipped = report_skipped(&before, &certificates::read_certificates(client, &ncp).await?);
-    ensure!(before.is_empty() || skipped < before.len(), "nothing was rotated; replace the supplied Secrets yourself");
+    let after = certificates::read_certificates(client, &ncp).await?;
+    let skipped = report_skipped(&before, &after);
+    ensure!(
+        before.is_empty() || skipped.len() < before.len(),
+        "nothing was rotated; replace the supplied Secrets yourself"
+    );
     note(&format!("rotated {target} of {namespace}/{name}; {}", rotation.advice()));
-    Ok(ncp)
+    let managed = skipped.into_iter().filter(|secret| !secret.supplied);
+    Ok(Rotated { plane: ncp, skipped: managed.map(|secret| secret.name.clone()).collect() })
 }
 
 /// Fails if the controller would not act on a request now.
@@ -73,8 +85,8 @@ fn check_preconditions(ncp: &NestedControlPlane, target: &str) -> Result<()> {
     }
 }
 
-/// Warns about the Secrets that kept their keys, and returns their number.
-fn report_skipped(before: &[SecretSummary], after: &[SecretSummary]) -> usize {
+/// Reports and returns the Secrets that kept their keys.
+fn report_skipped<'a>(before: &[SecretSummary], after: &'a [SecretSummary]) -> Vec<&'a SecretSummary> {
     let is_unchanged =
         |new: &&SecretSummary| before.iter().any(|old| old.kind == new.kind && old.key_ids == new.key_ids);
     let skipped: Vec<_> = after.iter().filter(is_unchanged).collect();
@@ -84,9 +96,9 @@ fn report_skipped(before: &[SecretSummary], after: &[SecretSummary]) -> usize {
             Rotation::Ca => "a supplied certificate depends on it",
             _ => "its CA has no key, or its component is external",
         };
-        note(&format!("warning: Secret {} was not rotated, because {cause}", secret.name));
+        note(&format!("Secret {} was not rotated, because {cause}", secret.name));
     }
-    skipped.len()
+    skipped
 }
 
 impl Rotation {

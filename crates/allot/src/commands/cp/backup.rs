@@ -14,6 +14,7 @@ use allotment_controllers::controlplanes::transfer::{Backup, Location};
 use allotment_framework::ObjectKey;
 use allotment_store::Keyring;
 use allotment_store::encrypted_file::{Reader, Writer};
+use allotment_system::exit::{Code, Failure, Outcome};
 use anyhow::{Context as _, Result, ensure};
 use aws_lc_rs::digest::{self, SHA256, SHA256_OUTPUT_LEN};
 use kube::Api;
@@ -40,7 +41,19 @@ pub(super) struct Manifest {
 }
 
 /// Writes the backup. The directory appears only once it is complete.
-pub(crate) async fn run(target: &Target, arguments: CpBackup) -> Result<()> {
+pub(crate) async fn run(target: &Target, arguments: CpBackup) -> Outcome {
+    let missing = write(target, arguments).await?;
+    if missing.is_empty() {
+        return Ok(());
+    }
+
+    let names = missing.join(", ");
+    let message = format!("the backup lacks these Secrets, which do not exist: {names}; supply them after a restore");
+    Err(Failure::new(Code::Partial, message))
+}
+
+/// Returns the names of the Secrets that a restore needs, and that the backup lacks.
+async fn write(target: &Target, arguments: CpBackup) -> Result<Vec<String>> {
     let CpBackup { name, dir, namespace, etcd_endpoint, key } = arguments;
     ensure!(!dir.exists(), "{} already exists; choose a new directory for the backup", dir.display());
     let platform = PlatformClient::connect(target).await?;
@@ -61,9 +74,7 @@ pub(crate) async fn run(target: &Target, arguments: CpBackup) -> Result<()> {
          and encrypt the directory yourself"
     );
 
-    for name in objects.missing_authorities() {
-        note(&format!("warning: the Secret {name} is missing; you will have to supply it after a restore"));
-    }
+    let missing = objects.missing_authorities();
     let snapshot = match etcd_endpoint {
         Some(url) => objects.snapshot_from(&url).await.with_context(|| format!("--etcd-endpoint {url}"))?,
         None => objects.snapshot(&location).await.map_err(explain_transfer)?,
@@ -92,7 +103,7 @@ pub(crate) async fn run(target: &Target, arguments: CpBackup) -> Result<()> {
         None => "it holds the CA keys, so keep it private".to_owned(),
     };
     note(&format!("saved {namespace}/{name} to {}; {protection}", dir.display()));
-    Ok(())
+    Ok(missing)
 }
 
 /// Returns the key of the control plane `name`, or else of the control plane of the cluster `name`.

@@ -119,6 +119,11 @@ async fn supplied_and_damaged_secrets_are_reported() {
         &["demo-sa was not rotated, because it is supplied", "nothing was rotated"],
     );
 
+    // Without its owner, the kubeconfig counts as supplied.
+    let disown = Patch::Merge(json!({"metadata": {"ownerReferences": null}}));
+    secrets.patch("demo-kubeconfig", &PatchParams::default(), &disown).await.unwrap();
+    allot(&env, "certs demo --rotate ca", 4, &["kept their keys: demo-ca"]);
+
     let patch = Patch::Merge(json!({"stringData": {"next.key": key.to_pem().as_str()}}));
     secrets.patch("demo-proxy", &PatchParams::default(), &patch).await.unwrap();
     wait_for_reason(&planes, "demo", "CAInvalid").await;
