@@ -83,6 +83,11 @@ async fn cluster_is_shared_with_another_team_without_a_file() {
     jane.can("share cluster dev --user invited:blog:guest --revoke", "Revoked");
     wait_for_rejection(&shared).await;
     assert_eq!(read(&own).await, 200);
+
+    jane.can("share cluster dev --group contractors", "is not a member of team shop");
+    fixture.operate("team remove shop --group contractors", "their access to cluster dev");
+    jane.cannot("share cluster dev --group contractors --revoke", "is not shared with");
+
     fixture.operate("delete cluster dev -n garden-shop --yes", "");
     fixture.operate("delete team shop", "");
     jane.sees("whoami", "the login has ended").await;

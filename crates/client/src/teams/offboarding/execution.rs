@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use allotment_api::names::SYSTEM_NAMESPACE;
-use allotment_api::requests::{AccessRequest, UserBlock};
+use allotment_api::names::{FOR_MEMBER, SYSTEM_NAMESPACE};
+use allotment_api::requests::{AccessRequest, SubjectKind, UserBlock};
 use allotment_system::terminal::note;
 use kube::ResourceExt as _;
 use kube::api::PatchParams;
@@ -13,11 +13,14 @@ use super::leftovers::{Fate, Leftover};
 use super::{Ending, Plan, is_granted};
 use crate::access::credentials;
 use crate::calls::errors;
+use crate::calls::scope::Scope;
 use crate::teams::blocks;
 use crate::teams::members::Team;
 
 /// The time in which the platform grants the replacement of an AccessRequest.
 const GRANT_TIMEOUT: Duration = Duration::from_secs(20);
+/// The time in which the platform lets go of a deleted AccessRequest.
+const DELETION_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Plan {
     /// Removes the member, blocks the user, ends the tokens that they have requested, and waits until the clusters
@@ -32,6 +35,7 @@ impl Plan {
 
         // The subject must lose the team's Secrets before those get new tokens.
         self.unbind().await;
+        self.delete_guest_shares().await;
         self.confirm_ended().await;
         self.end_requested().await;
         Ok(())
@@ -69,6 +73,23 @@ impl Plan {
                 self.ends.retain(|line| *line != description);
                 self.warnings.push(errors::describe(&error));
                 self.leftovers.push(binding.to_leftover());
+            }
+        }
+    }
+
+    /// Deletes the shares of a group that is a guest. It has no role to lose and no block, so nothing else ends them.
+    async fn delete_guest_shares(&mut self) {
+        if self.subject.kind != SubjectKind::Group {
+            return;
+        }
+        for Ending { request, .. } in &self.ending {
+            let is_share = request.spec.subject.as_ref() == Some(&self.subject);
+            if !is_share || request.annotations().contains_key(FOR_MEMBER) {
+                continue;
+            }
+            let scope = Scope::new(self.platform.clone(), request.namespace().as_deref(), DELETION_TIMEOUT);
+            if let Err(error) = scope.delete(request).await {
+                self.warnings.push(errors::describe(&error));
             }
         }
     }
