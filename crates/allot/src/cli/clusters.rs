@@ -261,7 +261,8 @@ Examples:
 
 A user or group that can log in gets personal access, without a file. Otherwise the kubeconfig renews its token with a credential that can fetch only that token. Your colleague needs allot in \
 $PATH, and network access to the platform and the cluster. Without --static, you need the ClusterRole `admin` in the \
-namespace. Sharing again keeps the role and the TTL that you do not pass.")]
+namespace. Sharing again keeps the role and the TTL that you do not pass. On a cluster with local nodes, every role but \
+`view` gives root on the platform's machine, and needs --yes.")]
 pub(crate) struct ShareCluster {
     #[command(flatten)]
     pub(crate) object: ObjectArgs,

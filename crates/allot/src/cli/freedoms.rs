@@ -22,7 +22,7 @@ pub(crate) struct OpeningFlags {
     pub(crate) keep: KeepFlag,
     /// Stop the Pods that use a mount or the registry of the owner's host, instead of listing them and failing
     #[arg(long)]
-    yes: bool,
+    pub(crate) yes: bool,
 }
 
 impl OpeningFlags {

@@ -67,6 +67,13 @@ async fn lowered_role_ends_the_tokens_of_the_higher_one() {
     let account =
         client_with_token(&kubeconfig, &eventually(async || token(&bob, "default", "default").await).await).await;
     check(&env, "share cluster dev --with bob --role admin", 0, "role admin");
+    if cfg!(target_os = "linux") {
+        // Every user can read this file, and not even root can change its mode.
+        let public = std::fs::File::open("/proc/self/status").expect("a file");
+        let mut command = allot(&env);
+        command.env("KUBECONFIG", env.kubeconfig()).stdout(public);
+        check_command(&mut command, "share cluster dev --with bob --write-kubeconfig -", 1, "nothing was written");
+    }
     assert_eq!(code(account.list_api_groups().await), 200);
     check(&env, "share cluster dev --with bob --role view", 0, "with the earlier role have ended");
     assert_eq!([code(bob.list_api_groups().await), code(account.list_api_groups().await)], [200, 401]);
@@ -106,7 +113,8 @@ async fn second_key_rotation_replaces_the_token() {
     eventually(async || client_from(&issued(&admin, "dev").await).await.list_api_groups().await).await;
 
     check(&env, "share cluster dev --with bob --role edit", 0, "role edit");
-    check(&env, "share cluster dev --with bob --revoke", 0, "Delete every AccessRequest for this cluster");
+    check(&env, "share cluster dev --with bob --role view", 3, "may still use the tokens");
+    check(&env, "share cluster dev --with bob --revoke", 3, "Delete every AccessRequest for this cluster");
 }
 
 #[tokio::test]

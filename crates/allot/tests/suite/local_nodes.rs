@@ -8,9 +8,10 @@ use kube::Api;
 use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 
+use crate::create_cluster::check_command;
 use crate::garden::Verb::{Create, Get, Merge};
 use crate::garden::{Garden, User, builtin};
-use crate::harness::{Server, TestEnv, eventually, external_only, kube_apiserver_in_soak, run};
+use crate::harness::{Server, TestEnv, allot, eventually, external_only, kube_apiserver_in_soak};
 use crate::webhook_callers::{delete_webhooks, wait_for_signed_objects};
 
 const DENIED: &[&str] = &[LOCAL_NODES_VERB];
@@ -82,8 +83,15 @@ async fn every_path_to_a_cluster_needs_the_verb() {
     colleague.cannot(edit(), &own, DENIED).await;
     let vouch = || Merge(json!({"metadata": {"annotations": {MAY_USE_LOCAL_NODES: "true"}}}));
     wait_for(&garden, &owner.can(vouch(), &copy).await, "Granted", "").await;
-    let shared = run(&env, &["share", "cluster", "sized", "-n", "team", "--with", "eve", "--write-kubeconfig", "-"]);
-    assert!(String::from_utf8_lossy(&shared.stderr).contains("eve is root"), "{shared:?}");
+    let share = |flags: &str, code: i32, expected: &str| {
+        let line = format!("share cluster sized -n team {flags}");
+        check_command(allot(&env).current_dir(env.path()).env("KUBECONFIG", env.kubeconfig()), &line, code, expected);
+    };
+    share("--with eve", 0, "role view");
+    share("--with eve --role edit", 1, "would give root");
+    share("--user eve --role edit", 1, "would give root");
+    share("--with eve", 0, "role view");
+    share("--with eve --role edit --yes", 0, "role edit");
 
     let cluster = object("Cluster", "direct", json!({"clusterProviderRef": {"name": "nested", "profile": "marked"}}));
     colleague.cannot(Create, &cluster, DENIED).await;

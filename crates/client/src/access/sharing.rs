@@ -33,6 +33,15 @@ pub const REMAINING_IN_PODS: [&str; 2] = [
      can then get 401 for up to three minutes.",
 ];
 
+/// The things that can outlast revoked access. Each line says how to end one.
+#[derive(Clone, Debug)]
+pub struct Remaining {
+    /// The access that the cluster cannot end.
+    pub working: Vec<&'static str>,
+    /// The things that the holder may have read or left behind.
+    pub for_review: Vec<&'static str>,
+}
+
 /// The properties of a cluster that decide what outlives an access. If they are unknown, it assumes the worst.
 #[derive(Clone, Copy, Debug)]
 pub struct ClusterType {
@@ -90,25 +99,25 @@ pub fn remaining_access<'a>(
     scope: &'a Scope,
     request: &'a ClusterRequest,
     access: &'a AccessRequest,
-) -> LocalBoxFuture<'a, Vec<&'static str>> {
+) -> LocalBoxFuture<'a, Remaining> {
     Box::pin(async move {
         let prefix = scope.grant(request).await.map(|grant| grant.spec.prefix).unwrap_or_default();
         // Changed access may have had a higher role before.
         let is_unchanged = access.metadata.generation == Some(1);
         let role = is_unchanged.then(|| roles::name_of_access(access, &prefix));
         let ClusterType { is_logical, may_be_virtual } = ClusterType::of(scope, request).await;
-        let mut lines = describe_remaining(is_logical, role, prefix.is_empty());
+        let mut remaining = describe_remaining(is_logical, role, prefix.is_empty());
         if role != Some("view") && may_be_virtual {
-            lines.extend(REMAINING_IN_PODS);
+            remaining.for_review.extend(REMAINING_IN_PODS);
         }
-        lines
+        remaining
     })
 }
 
-fn describe_remaining(is_logical: bool, role: Option<&str>, is_dedicated: bool) -> Vec<&'static str> {
+fn describe_remaining(is_logical: bool, role: Option<&str>, is_dedicated: bool) -> Remaining {
     let could_write = role != Some("view");
     let could_bind = !matches!(role, Some("view" | "edit"));
-    let lines = [
+    let for_review = [
         (could_write, "Credentials from Secrets that they could read. Replace those credentials."),
         (could_bind, "Permissions that they gave to others, or to all users. Review the role bindings."),
         (
@@ -116,6 +125,8 @@ fn describe_remaining(is_logical: bool, role: Option<&str>, is_dedicated: bool) 
             "If the platform has run version 0.2 or earlier, tokens and webhooks from that time. Recreate the \
              ServiceAccounts and the other AccessRequests, and review the webhooks.",
         ),
+    ];
+    let working = [
         (!is_logical, "Open watches and exec sessions. Kubernetes ends them only when they disconnect or it restarts."),
         (
             !is_logical && could_write,
@@ -133,7 +144,11 @@ fn describe_remaining(is_logical: bool, role: Option<&str>, is_dedicated: bool) 
              replace the cluster.",
         ),
     ];
-    lines.into_iter().filter_map(|(applies, line)| applies.then_some(line)).collect()
+    Remaining { working: applicable(&working), for_review: applicable(&for_review) }
+}
+
+fn applicable(lines: &[(bool, &'static str)]) -> Vec<&'static str> {
+    lines.iter().filter_map(|&(applies, line)| applies.then_some(line)).collect()
 }
 
 fn account_name(access: &AccessRequest) -> String {

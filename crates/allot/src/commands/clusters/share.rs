@@ -7,11 +7,12 @@ use std::path::PathBuf;
 
 use allotment_api::names::access_secret;
 use allotment_api::requests::{AccessRequest, ClusterRequest};
+use allotment_api::traits::LOCAL_NODES;
 use allotment_client::access::kubeconfig_file::{self, is_stdout};
 use allotment_client::access::role_access::{RoleAccess, refers_to};
 use allotment_client::access::roles::Role;
 use allotment_client::access::sharing::{
-    ClusterType, REMAINING_IN_PODS, delete_account, ensure_account, kubeconfig, remaining_access, revoke,
+    ClusterType, REMAINING_IN_PODS, Remaining, delete_account, ensure_account, kubeconfig, remaining_access, revoke,
 };
 use allotment_client::access::{credentials, person, revocation};
 use allotment_client::calls::scope::Scope;
@@ -20,11 +21,13 @@ use allotment_client::connection::{self, Target};
 use allotment_core::requests::has_local_nodes;
 use allotment_machinery::printable::sanitize;
 use allotment_pki::KubeconfigUser;
-use allotment_system::exit::Outcome;
+use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::net;
 use allotment_system::shell::{quote, quote_path};
-use anyhow::{Context as _, anyhow};
+use allotment_views::request::granted;
+use anyhow::{Context as _, anyhow, ensure};
 use k8s_openapi::api::rbac::v1 as rbac;
+use kube::ResourceExt as _;
 
 use crate::cli::ShareCluster;
 use crate::commands::offboarding::{STOPS, section};
@@ -49,6 +52,9 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
              them, run `allot create cluster {selector} --no-mounts`."
         ));
     }
+    if arguments.role.is_some_and(|role| role > Role::View) && !arguments.opening.yes {
+        check_gives_no_root(&scope, &request).await?;
+    }
     if let Some(subject) = super::share_personal::subject(&scope, &request, &arguments).await {
         return Box::pin(super::share_personal::run(&scope, &request, &subject, &arguments)).await;
     }
@@ -69,8 +75,7 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
 
         revoke(&scope, &access).await?;
         note(&format!("Revoked {person}'s access to cluster {cluster}."));
-        warn_of_remaining(person, &remaining_access(&scope, &request, &access).await);
-        return Ok(());
+        return report_remaining(person, &remaining_access(&scope, &request, &access).await);
     }
 
     let path =
@@ -105,25 +110,6 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
     }
 
     note(&format!("Shared cluster {cluster} with {person} ({}).", granted.describe()));
-    if request_status::cluster(&scope.platform, &request).await.as_ref().is_some_and(has_local_nodes) {
-        note(&format!(
-            "warning: this cluster has local nodes. With any role that can create Pods, {person} is root on the \
-             platform's machine."
-        ));
-    }
-    if granted.is_lowered() {
-        let cluster = ClusterType::of(&scope, &request).await;
-        note(&match cluster.is_logical {
-            true => format!("The tokens and webhooks that {person} created with the earlier role have ended."),
-            false => format!(
-                "warning: unless this is a logical cluster, tokens that {person} created with the earlier role still \
-                 work. For the steps that end them, run `{revoke_command}`."
-            ),
-        });
-        if cluster.may_be_virtual {
-            warn_of_remaining(person, &REMAINING_IN_PODS);
-        }
-    }
     if let Some(previous) = granted.replaced() {
         delete_account(&scope, previous).await?;
         note(&format!("The kubeconfig that {person} received earlier no longer works."));
@@ -135,6 +121,42 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
         note(&format!("warning: only this machine can reach {}; see `allot up --listen`", scope.platform.server));
     }
     note(&format!("To end the access, run `{revoke_command}`."));
+    if granted.is_lowered() {
+        return report_lowered_role(&scope, &request, person, &revoke_command).await;
+    }
+    Ok(())
+}
+
+/// Fails for a cluster with local nodes, where a role that can create Pods gives root on the platform's machine.
+async fn check_gives_no_root(scope: &Scope, request: &ClusterRequest) -> anyhow::Result<()> {
+    // A member may be unable to read the Cluster, and a pending request has none yet.
+    let has_trait = granted(request).is_some_and(|granted| granted.traits.iter().any(|name| name == LOCAL_NODES));
+    let cluster = request_status::cluster(&scope.platform, request).await;
+    let is_marked = cluster.as_ref().is_some_and(has_local_nodes);
+    ensure!(
+        !has_trait && !is_marked && request.spec.nodes.is_none(),
+        "cluster {} has local nodes, so this role would give root on the platform's machine; nothing was shared\n\
+         hint: Pass --role view, or add --yes to give root.",
+        request.name_any()
+    );
+    Ok(())
+}
+
+/// Reports what the person keeps of their earlier role.
+async fn report_lowered_role(scope: &Scope, request: &ClusterRequest, person: &str, revoke_command: &str) -> Outcome {
+    let cluster = ClusterType::of(scope, request).await;
+    if !cluster.is_logical {
+        let message = format!(
+            "{person} has a lower role, but may still use the tokens that they created with the earlier one; for the \
+             steps that end those, run `{revoke_command}`"
+        );
+        return Err(Failure::new(Code::AccessRemains, message));
+    }
+
+    note(&format!("The tokens and webhooks that {person} created with the earlier role have ended."));
+    if cluster.may_be_virtual {
+        print_list(&review_heading(person), &REMAINING_IN_PODS);
+    }
     Ok(())
 }
 
@@ -174,9 +196,28 @@ pub(crate) async fn announce_revocation(scope: &Scope, revoked: &[AccessRequest]
     Ok(())
 }
 
-pub(super) fn warn_of_remaining(person: &str, remaining: &[&str]) {
-    if !remaining.is_empty() {
-        note(&format!("warning: {person} may still have:"));
-        remaining.iter().for_each(|line| note(&format!("  - {line}")));
+/// Lists what can outlast a revocation. As for a removal, only what keeps working makes the result partial.
+pub(super) fn report_remaining(person: &str, remaining: &Remaining) -> Outcome {
+    print_list(&review_heading(person), &remaining.for_review);
+    if remaining.working.is_empty() {
+        return Ok(());
+    }
+
+    print_list("This cluster cannot end these:", &remaining.working);
+    let message = format!("the access is revoked, but {person} may still use what is listed above");
+    Err(Failure::new(Code::AccessRemains, message))
+}
+
+fn review_heading(person: &str) -> String {
+    format!("Review what {person} may have read or left behind:")
+}
+
+fn print_list(heading: &str, lines: &[&str]) {
+    if lines.is_empty() {
+        return;
+    }
+    note(heading);
+    for line in lines {
+        note(&format!("  - {line}"));
     }
 }

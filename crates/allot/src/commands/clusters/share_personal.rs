@@ -17,7 +17,7 @@ use anyhow::anyhow;
 use futures::future::join_all;
 use kube::ResourceExt as _;
 
-use super::share::{announce_revocation, warn_of_remaining};
+use super::share::{announce_revocation, report_remaining};
 use crate::cli::ShareCluster;
 use crate::output::note;
 
@@ -147,8 +147,7 @@ async fn revoke(
         note("warning: as an admin of the team, they can get access again; to prevent that, run `allot team remove`");
     }
     let remaining = remaining_access(scope, request, last).await;
-    warn_of_remaining(&subject.name, &remaining);
-    Ok(())
+    report_remaining(&subject.name, &remaining)
 }
 
 fn is_requested_by(access: &AccessRequest, subject: &AccessSubject) -> bool {

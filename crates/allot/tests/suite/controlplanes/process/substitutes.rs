@@ -132,13 +132,13 @@ pub(in crate::controlplanes) async fn serve_a_requested_cluster(env: &TestEnv) {
 
 /// Restores a backup of the cluster `dev` that predates a revocation and the lowering of a role.
 async fn restore_keeps_only_current_access(env: &TestEnv, user: &str, owner: &Client) {
-    let share = |flags: &str| allot(env, &format!("share cluster dev {flags} {user}"), 0, &[]);
-    let revoked = client_from(&share("--with alice --role cluster-admin --static --write-kubeconfig -")).await;
-    let lowered = client_from(&share("--with bob --role cluster-admin --static --write-kubeconfig -")).await;
+    let share = |flags: &str, code: i32| allot(env, &format!("share cluster dev {flags} {user}"), code, &[]);
+    let revoked = client_from(&share("--with alice --role cluster-admin --static --write-kubeconfig -", 0)).await;
+    let lowered = client_from(&share("--with bob --role cluster-admin --static --write-kubeconfig -", 0)).await;
     let [backup, data, programs] = [env.path().join("backup"), env.data(), env.path().join("bin")];
     allot(env, &format!("cp backup dev {} -n team", backup.display()), 0, &[]);
-    share("--with alice --revoke");
-    share("--with bob --role view --static --write-kubeconfig -");
+    share("--with alice --revoke", 3);
+    share("--with bob --role view --static --write-kubeconfig -", 3);
 
     let flags = format!("--force --data-dir {} --assets {}", data.display(), programs.display());
     allot(env, &format!("cp restore {} {flags}", backup.display()), 0, &["removed 1 of the backup's identities"]);
@@ -246,6 +246,10 @@ async fn substitutes_keep_their_data_after_kubernetes_is_installed() {
     allot(&env, &format!("cp restore {backup} --data-dir {data} --assets {programs}"), 0, &[]);
     runs_substitutes(&plane).await;
     eventually_within(PROGRAM_TIMEOUT, async || maps.get("saved").await).await;
+
+    let secrets = Api::<Secret>::default_namespaced(client(&env.kubeconfig()).await);
+    secrets.delete("a-proxy", &DeleteParams::default()).await.unwrap();
+    allot(&env, &format!("cp backup a {backup}-partial"), 4, &["saved default/a", "do not exist: a-proxy"]);
 }
 
 #[tokio::test]
