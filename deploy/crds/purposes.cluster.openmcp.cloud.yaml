@@ -40,7 +40,7 @@ spec:
             description: Scheduling and access rules for Clusters with this Purpose.
             properties:
               allowedNamespaces:
-                description: Selects the namespaces that can request this Purpose. If unset, all namespaces can.
+                description: Selects the namespaces that can request this Purpose. If unset, all namespaces can, or with `snapshotRef` only the snapshot's namespace.
                 nullable: true
                 properties:
                   matchExpressions:

@@ -26,7 +26,7 @@ spec:
             description: The person who is blocked.
             properties:
               groups:
-                description: Groups that the user may still have at the issuer. An external API server cannot refuse one user's reads, so there these groups lose access to the team's Secrets. Remove them once the issuer has removed the user.
+                description: The only groups that the user can have at the issuer. By default, they can have any. An external API server cannot refuse one user's reads, so there the people who have signed in replace these groups in a team's roles.
                 items:
                   type: string
                 maxItems: 500
