@@ -19,6 +19,7 @@ pub mod reasons;
 mod reference;
 pub mod releases;
 pub mod requests;
+pub mod state;
 pub mod tenancy;
 pub mod traits;
 

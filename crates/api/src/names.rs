@@ -135,6 +135,10 @@ pub const SLEEP: &str = "cluster.openmcp.cloud/sleep";
 pub const ACTIVE_AT: &str = "cluster.openmcp.cloud/active-at";
 /// Annotation on a virtual Cluster: the JSON record of its move to another host.
 pub const MOVE: &str = "cluster.openmcp.cloud/move";
+/// Annotation on a virtual Cluster: the JSON record of the last move that its request has asked for.
+pub const HANDLED_MOVE: &str = "cluster.openmcp.cloud/handled-move";
+/// Annotation on a virtual Cluster: the time of the last takeover after which the other hosts have let go of it.
+pub const TAKEOVER_CHECKED: &str = "virtual.allotment.dev/takeover-checked";
 /// ClusterRequest annotation in which admission repeats a changed `spec.kubernetes.version`. A version that an earlier
 /// release accepted without effect lacks it, and causes no upgrade.
 pub const UPGRADE_TO: &str = "allotment.dev/upgrade-to";

@@ -29,6 +29,5 @@ mod selectors;
 pub mod sleep;
 pub mod snapshots;
 pub mod spelling;
-pub mod state;
 pub mod tenancy;
 pub mod write;

@@ -5,9 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use allotment_api::state::{self, DamagedState};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-
-use crate::state::{self, DamagedState};
 
 /// The annotation of a Cluster that holds its [`LoadedImages`].
 pub const LOADED_IMAGES: &str = "allotment.dev/loaded-images";

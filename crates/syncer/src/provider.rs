@@ -19,8 +19,8 @@ use allotment_controllers::providers::{
 use allotment_controllers::runtimes::logical::{LogicalRuntime, Tenants};
 use allotment_core::nodes::mounts::MOUNTS_TRAIT;
 use allotment_core::requests::{copied_snapshot, is_provisioned};
-use allotment_core::sleep::Record;
 use allotment_framework::{Env, ObjectKey, Tasks};
+use allotment_lifecycle::Record;
 use allotment_macros::async_impl;
 use allotment_pki::KeySource;
 use allotment_store::Tenant;
@@ -30,7 +30,7 @@ use kube::{Client, ResourceExt as _};
 use crate::connections::{Problem, has_passed, is_starting, is_taken, within_timeout};
 use crate::host::{Hosts, PodListeners};
 use crate::host_namespace::HostNamespace;
-use crate::lifecycle::{Handover, Lifecycle};
+use crate::lifecycle::Lifecycle;
 use crate::names::VirtualCluster;
 use crate::replica::{VirtualClusters, webhook_pods};
 use crate::snapshot_drains::SnapshotDrains;
@@ -152,7 +152,7 @@ impl VirtualProvider {
     fn is_asleep(&self, context: &ClusterContext) -> bool {
         let key = ObjectKey::new(&context.namespace, &context.name);
         let cluster = self.hosts.leader.controllers().and_then(|it| it.cluster(&key));
-        cluster.is_some_and(|cluster| Record::of(&cluster).is_ok_and(|record| record.is_asleep()))
+        cluster.is_some_and(|cluster| Record::of(&cluster).is_ok_and(|record| record.is_stopped()))
     }
 
     /// Returns whether the Cluster is a recent copy that has never been healthy. Later, webhooks are up to its users.
@@ -179,23 +179,8 @@ impl VirtualProvider {
         // The newer version of the Cluster causes another reconcile.
         let is_current = |it: &Arc<Cluster>| it.spec.cluster_provider_ref.profile == cluster.host;
         let Some(object) = controllers.cluster(&cluster.key).filter(is_current) else { return Ok(None) };
-        let lifecycle =
-            Lifecycle { hosts, runtime, controllers, context, cluster: &cluster, object, requested_hold: None };
-        match Box::pin(lifecycle.reconcile()).await? {
-            Handover::Now => {
-                hosts.follow_mounts(&cluster);
-                hosts.add_cluster(cluster);
-            }
-            Handover::Later => {}
-            Handover::Blocked(message) => {
-                return Ok(Some(Health::Unhealthy { reason: ClusterConditionReason::Unreachable, message }));
-            }
-            Handover::Damaged(damage) => {
-                let message = damage.to_string();
-                return Ok(Some(Health::Unhealthy { reason: ClusterConditionReason::Failed, message }));
-            }
-        }
-        Ok(None)
+        let lifecycle = Lifecycle { hosts, runtime, controllers, context, cluster: &cluster, object };
+        Box::pin(lifecycle.reconcile()).await
     }
 
     /// Returns whether the Cluster may end by a decision from before the platform's last restore or takeover.

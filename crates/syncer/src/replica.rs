@@ -21,8 +21,8 @@ use allotment_apiserver::shares::HostShare;
 use allotment_controllers::instance::CurrentInstance;
 use allotment_controllers::nodes::LocalMachines;
 use allotment_controllers::providers::ClusterContext;
-use allotment_core::sleep::{Phase, Record};
 use allotment_framework::{Env, ObjectKey};
+use allotment_lifecycle::{Phase, Record};
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 use allotment_machinery::object::Encoded;
@@ -36,7 +36,6 @@ use kube::Client;
 use tracing::debug;
 
 use self::ledger::Ledgers;
-pub(crate) use self::sleep::is_report_due;
 use self::sleep::{Reports, is_awake, is_followed};
 use crate::connections::{Connection, Connections, within_timeout};
 use crate::host_namespace::HostNamespace;
@@ -252,7 +251,7 @@ impl PodHost for VirtualClusters {
 
     fn is_waking(&self, tenant: &Tenant) -> bool {
         let record = self.cluster_of(tenant).and_then(|cluster| Record::of(&cluster).ok());
-        record.is_some_and(|record| record.phase == Phase::Waking && record.obstacle.is_none())
+        record.is_some_and(|record| record.phase() == Phase::Waking && record.pod_obstacle().is_none())
     }
 
     fn awaits_visit(&self, tenant: &Tenant) -> bool {

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use allotment_api::hosts::HostDrain;
 use allotment_api::requests::ClusterSnapshot;
-use allotment_core::requests::{Move, MoveOrder};
-use allotment_core::snapshots::volumes::{DataEntry, DataIndex, pending_id};
+use allotment_core::snapshots::volumes::{DataEntry, DataIndex, DrainState, pending_id};
 use allotment_framework::{Next, ObjectKey, Reconcile, ReconcileError};
+use allotment_lifecycle::MoveOrder;
 use allotment_macros::async_impl;
 use allotment_volumes::{Failure, Status, Transfer};
 use kube::ResourceExt as _;
@@ -81,10 +81,10 @@ impl Version<'_> {
     async fn advance(&self) -> DataEntry {
         let mut desired = self.entry.clone();
         let drain = self.hosts.config(&desired.host).and_then(|config| config.spec.drain);
-        let drain = drain.filter(|drain| MoveOrder::Drain(drain).has_volumes());
+        let drain = drain.filter(|drain| MoveOrder::Drain(drain.clone()).has_volumes());
         let has_failed = drain.is_some() && desired.drain.failed_drain == drain;
         if !has_failed {
-            desired.drain = Move::default();
+            desired.drain = DrainState::default();
         }
         let result = match (&drain, &self.entry.other_host) {
             (Some(drain), None) if !has_failed => self.start(drain, &mut desired).await,

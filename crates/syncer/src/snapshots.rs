@@ -12,10 +12,9 @@ use allotment_api::requests::{Cluster, ClusterSnapshot, SnapshotVolumes};
 use allotment_controllers::instance::read_instance;
 use allotment_controllers::providers::{ClusterContext, SnapshotHosts, VolumeStep};
 use allotment_core::metadata::is_forced;
-use allotment_core::requests::Move;
-use allotment_core::sleep::{HoldRequest, Holder, Record};
 use allotment_core::snapshots::volumes::{DataEntry, DataIndex, Presence};
 use allotment_framework::ObjectKey;
+use allotment_lifecycle::{Holder, MoveStatus, Record, STALL_TIMEOUT, SnapshotId, SnapshotRequest};
 use allotment_macros::async_impl;
 use allotment_volumes::{Failure, Place, Status, Transfer};
 use jiff::Timestamp;
@@ -23,7 +22,7 @@ use kube::ResourceExt as _;
 
 use crate::connections::has_passed;
 use crate::host::Hosts;
-use crate::lifecycle::hold::{HoldState, STALL_TIMEOUT, check_stop};
+use crate::lifecycle::hold::HoldState;
 use crate::names::VirtualCluster;
 use crate::snapshot_data::{ClaimSpec, DataRecord, DataStore, SnapshotData, find_missing_claim, unavailable};
 use crate::volumes::Requester;
@@ -161,29 +160,27 @@ impl HostedSnapshots {
 
 impl Taking<'_> {
     async fn advance(&self, source: &Cluster) -> Result<VolumeStep, Failure> {
-        let sleep = Record::of(source).map_err(damaged)?;
-        let is_moving = Move::of(source).map_err(damaged)?.from.is_some();
+        let lifecycle = Record::of(source).map_err(damaged)?;
+        let is_moving = matches!(lifecycle.move_status(), Some(MoveStatus::Leaving { .. }));
         let entry = DataIndex::of(self.snapshot).map_err(damaged)?.versions.remove(self.id);
         if entry.as_ref().is_some_and(|entry| is_moving || entry.host != self.cluster.host) {
             return Err(Failure::permanent("the source has moved to another host meanwhile; take the snapshot again"));
         }
-        if entry.is_none() && (is_moving || sleep.hold.as_ref().is_some_and(|hold| hold.holder == Holder::Move)) {
+        if entry.is_none() && (is_moving || lifecycle.holder() == Some(Holder::Move)) {
             return Ok(VolumeStep::Waiting("waiting for the source to arrive on its new host".to_owned()));
         }
         require_connection(self.hosts, &self.cluster.host)?;
 
-        let holder = Holder::Snapshot { name: self.snapshot.name_any(), id: self.id.to_owned() };
-        let request = HoldRequest::new(holder, self.snapshot.spec.interrupt_jobs);
-        let state = HoldState::observe(self.hosts, &self.cluster, &sleep, &request).await;
+        let snapshot = SnapshotId { name: self.snapshot.name_any(), id: self.id.to_owned() };
+        let request = SnapshotRequest { snapshot, interrupts_jobs: self.snapshot.spec.interrupt_jobs };
+        let state = HoldState::observe(self.hosts, &self.cluster, &lifecycle, &request).await;
         match state.map_err(|_| Failure::transient("waiting for the source's objects"))? {
             HoldState::Blocked(work) => Err(Failure::permanent(format!(
                 "{work} is running, and would fail when the Pods stop; wait until it has finished, or accept that with \
                  --interrupt-jobs (spec.interruptJobs)"
             ))),
-            HoldState::Waiting(cause) if entry.is_some() => {
-                check_stop(&sleep, &request.holder, self.hosts.leader.env.now())?;
-                Ok(VolumeStep::Waiting(cause))
-            }
+            HoldState::Overdue(obstacle) => Err(Failure::permanent(obstacle.to_string())),
+            HoldState::Waiting(cause) if entry.is_some() => Ok(VolumeStep::Waiting(cause)),
             HoldState::Held { id: attempt } if entry.is_some() => self.copy(attempt).await,
             HoldState::Waiting(_) | HoldState::Held { .. } => {
                 let record = self.plan(String::new()).await?;

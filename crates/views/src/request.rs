@@ -3,7 +3,7 @@
 use allotment_api::reasons::{LifecycleCondition, LifecycleReason};
 use allotment_api::requests::{ClusterRequest, ClusterRequestGrant, GrantedCluster, Purpose};
 use allotment_api::traits::VIRTUAL;
-use allotment_core::sleep::Policy;
+use allotment_core::sleep::policy_of_request;
 use jiff::Timestamp;
 use kube::ResourceExt;
 use serde_json::json;
@@ -85,7 +85,7 @@ pub fn wakes_on_visit(request: &ClusterRequest, purposes: &[Purpose]) -> bool {
     let applies = |purpose: &&Purpose| is_virtual && request.spec.purposes.contains(&purpose.name_any());
     let defaults: Vec<_> = purposes.iter().filter(applies).map(|purpose| &purpose.spec).collect();
     let own = request.spec.sleep.as_ref();
-    Policy::of_request(request.metadata.namespace.as_deref(), own, &defaults).wakes_on_visit()
+    policy_of_request(request.metadata.namespace.as_deref(), own, &defaults).wakes_on_visit()
 }
 
 /// Returns why a copy lacks the volumes of its snapshot, if waiting may not help.

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use allotment_api::hosts::{HostConfig, HostDrain};
 use allotment_api::requests::{Cluster, ClusterSnapshot};
-use allotment_core::requests::{HandledMove, Move};
 use allotment_core::snapshots::volumes::DataIndex;
 use allotment_core::write::ObjectKey;
+use allotment_lifecycle::{MoveStatus, Record, Whereabouts};
 use allotment_machinery::text::join_truncated;
 use allotment_system::duration;
 use allotment_system::progress::Progress;
@@ -158,18 +158,42 @@ impl Resident {
             Some(tenant) => format!("cluster {}/{}", tenant.namespace, tenant.name),
             None => format!("Cluster {}", ObjectKey::of(&cluster.metadata)),
         };
-        let damage = Move::of(cluster).err().or_else(|| HandledMove::of(cluster).err());
-        let state = Move::of(cluster).unwrap_or_default();
-        Resident {
+        let is_leaving = Whereabouts::known(cluster).origin.as_deref() == Some(drained);
+        let mut resident = Resident {
             uid: cluster.uid(),
             title,
             host: Some(host.clone()),
-            is_on_host: is_virtual && (host == drained || state.from.as_deref() == Some(drained)),
-            is_damaged: damage.is_some(),
-            is_copying: state.transfer.is_some(),
-            obstacle: damage.map(|damage| damage.to_string()).or(state.obstacle),
-            progress: state.progress,
+            is_on_host: is_virtual && (host == drained || is_leaving),
+            is_damaged: false,
+            is_copying: false,
+            obstacle: None,
+            progress: None,
             default_state: "waiting for its Pods to stop",
+        };
+
+        match Record::of(cluster) {
+            Ok(record) => resident.set_move(record.move_status()),
+            Err(damage) => {
+                resident.is_damaged = true;
+                resident.obstacle = Some(damage.to_string());
+            }
+        }
+        resident
+    }
+
+    fn set_move(&mut self, status: Option<MoveStatus<'_>>) {
+        match status {
+            None => {}
+            Some(MoveStatus::Waiting(cause)) => self.progress = Some(cause.to_owned()),
+            Some(MoveStatus::Blocked(cause)) => self.obstacle = Some(cause.to_owned()),
+            Some(MoveStatus::Transferring { progress, .. }) => {
+                self.is_copying = true;
+                self.progress = progress.map(str::to_owned);
+            }
+            Some(MoveStatus::Leaving { has_volumes, obstacle, .. }) => {
+                self.is_copying = has_volumes;
+                self.obstacle = obstacle.map(str::to_owned);
+            }
         }
     }
 

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::reasons::ApiGroupReason;
 use allotment_api::requests::{Cluster, Tenant};
+use allotment_api::state::{self, DamagedState};
 use serde::{Deserialize, Serialize};
 
 use super::Obstacle;
 use crate::metadata::annotate;
-use crate::state::{self, DamagedState};
 use crate::write::{Kind, Write};
 
 /// The annotation of a Cluster that holds its [`Claims`] as JSON. Only the platform can write it.

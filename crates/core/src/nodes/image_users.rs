@@ -6,6 +6,8 @@ use std::fmt;
 use allotment_api::hosts;
 use allotment_api::reasons::SnapshotReason;
 use allotment_api::requests::{Cluster, ClusterSnapshot};
+use allotment_api::state::DamagedState;
+use allotment_lifecycle::{Phase, Record};
 use allotment_machinery::printable::counted;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
@@ -13,10 +15,8 @@ use k8s_openapi::jiff::Timestamp;
 use super::image_catalog::{Entry, ImageCatalog};
 use crate::loaded_images::{ImageName, LoadedImages};
 use crate::metadata::has_finalizer;
-use crate::requests::{Move, can_be_undeleted, copied_snapshot, is_provisioned};
-use crate::sleep::{Phase, Record};
+use crate::requests::{can_be_undeleted, copied_snapshot, is_provisioned};
 use crate::snapshots::{needs_replacement, taken_id};
-use crate::state::DamagedState;
 use crate::write::ObjectKey;
 
 /// The objects that can need an image.
@@ -114,10 +114,9 @@ impl Holder {
             return Ok(None);
         }
         let is_new_copy = !is_provisioned(cluster) && copied_snapshot(cluster).is_some();
-        let is_stopped = Record::of(cluster)?.phase != Phase::Awake
-            || Move::of(cluster)? != Move::default()
-            || can_be_undeleted(cluster)
-            || is_new_copy;
+        let record = Record::of(cluster)?;
+        let is_in_operation = record.phase() != Phase::Awake || record.move_status().is_some();
+        let is_stopped = is_in_operation || can_be_undeleted(cluster) || is_new_copy;
         // Users know a cluster by the name of its request.
         let key = match cluster.spec.tenants.first() {
             Some(tenant) => ObjectKey::new(&tenant.namespace, &tenant.name),

@@ -13,7 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 
 use super::selector::{selects, selects_labels};
-use crate::state::has_damaged_memberships;
+use crate::tenancy::has_damaged_memberships;
 use crate::write::ObjectKey;
 
 /// An incremental index of Seeds, Projects, ProjectGroups and SeedBindings.

@@ -4,6 +4,7 @@
 
 use allotment_api::catalog::Amount;
 use allotment_api::requests::{Cluster, SnapshotContent};
+use allotment_api::state::{self, DamagedState};
 use allotment_api::tenancy::TeamQuota;
 use k8s_openapi::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -11,7 +12,6 @@ use serde::{Deserialize, Serialize};
 use super::copies::copied_snapshot;
 use super::index::RequestIndex;
 use crate::metadata::annotation;
-use crate::state::{self, DamagedState};
 use crate::write::ObjectKey;
 
 /// Annotation on a Cluster: its [`Filling`].

@@ -25,7 +25,6 @@ mod grace;
 mod index;
 mod limits;
 mod local_nodes;
-mod move_state;
 mod moves;
 mod new_cluster;
 mod plan;
@@ -70,7 +69,6 @@ pub use index::{
 pub use limits::NamespaceUsage;
 pub(crate) use local_nodes::may_use_local_nodes;
 pub use local_nodes::{LOCAL_NODES_DENIAL, has_local_nodes, record_local_nodes, requested_nodes};
-pub use move_state::{HandledMove, Move, MoveOrder, MoveOutcome, MoveTransfer};
 pub use plan::{ClusterPlan, ConfirmAbsent, Plan, PurposePlan};
 pub use prefixes::{is_canonical, is_well_formed, nearest_prefix, owns};
 pub use queue::{QueueOrder, Rank};

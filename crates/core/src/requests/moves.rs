@@ -2,12 +2,12 @@
 
 use allotment_api::requests::{Cluster, ClusterProviderRef, ClusterRequest};
 use allotment_api::traits::ADMINISTRATORS_ONLY;
+use allotment_lifecycle::{MoveStatus, Record, Whereabouts};
 
 use super::aggregate::{Aggregated, aggregate};
 use super::index::{ProfileEntry, RequestIndex};
 use super::limits::is_from_operator;
 use super::local_nodes::effective_spec;
-use super::move_state::Move;
 use super::select::{Consumer, unmet_traits};
 use super::virtual_clusters::has_trait;
 use crate::catalog::join_truncated;
@@ -93,8 +93,10 @@ impl RequestIndex {
     /// Counts the Clusters of a host whose volumes a drain copies now.
     pub fn count_drain_transfers(&self, host: &str) -> usize {
         let is_drained = |cluster: &&Cluster| {
-            let transfer = Move::of(cluster).ok().and_then(|state| state.transfer);
-            cluster.spec.cluster_provider_ref.profile == host && transfer.is_some_and(|it| !it.is_requested)
+            let Ok(record) = Record::of(cluster) else { return false };
+            let is_for_drain =
+                matches!(record.move_status(), Some(MoveStatus::Transferring { is_requested: false, .. }));
+            is_for_drain && cluster.spec.cluster_provider_ref.profile == host
         };
         self.links.arriving.values().flatten().filter_map(|key| self.cluster(key)).filter(is_drained).count()
     }
@@ -161,7 +163,7 @@ impl RequestIndex {
             requirements: requirements.map_err(|_| "the traits of its request and Purposes contradict each other")?,
             consumer: namespace.map_or(Consumer::Pool, Consumer::Request),
             may_be_unisolated: request.map_or_else(was_unisolated, is_from_operator),
-            destination: Move::known_destination(cluster),
+            destination: Whereabouts::known(cluster).destination,
         })
     }
 

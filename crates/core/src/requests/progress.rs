@@ -1,21 +1,21 @@
 //! The conditions with which a request reports an upgrade, a sleep, a move or the filling of its Cluster.
 
+use allotment_api::names::{HANDLED_MOVE, MOVE};
 use allotment_api::reasons::{LifecycleCondition as Type, LifecycleReason as Reason};
 use allotment_api::requests::{Cluster, ClusterRequest};
+use allotment_api::state::DamagedState;
+use allotment_lifecycle::{MoveOutcome, MoveStatus, Phase, Record, StoppedPods};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 
 use super::copies::copied_snapshot;
 use super::filling::Filling;
 use super::index::{RequestIndex, running_version};
-use super::move_state::{HandledMove, Move, MoveOutcome};
 use super::requested_moves::NOT_VIRTUAL;
 use super::upgrades::{UpgradeError, current_version, is_confirmed, requested_version};
 use super::versions::Version;
 use crate::conditions::build;
 use crate::providers::node_pool::NodesSummary;
-use crate::sleep::{Phase, Record, active_at};
-use crate::state::DamagedState;
 use crate::write::ObjectKey;
 
 /// A condition without its type and time.
@@ -96,23 +96,24 @@ fn version(index: &RequestIndex, request: &ClusterRequest, cluster: &Cluster) ->
 }
 
 fn sleep(index: &RequestIndex, request: &ClusterRequest, cluster: &Cluster) -> Option<Report> {
-    if let Err(damage) = active_at(cluster) {
-        return Some(Report::of_damage(&damage));
-    }
-    let Record { phase, is_requested, obstacle, hold, listening_since, .. } = match Record::of(cluster) {
+    let record = match Record::of(cluster) {
         Ok(record) => record,
-        Err(damage) => return Some(Report::of_damage(&damage)),
+        Err(damage) => return (!concerns_move(&damage)).then(|| Report::of_damage(&damage)),
     };
+    let phase = record.phase();
+    let obstacle = record.pod_obstacle().map(str::to_owned);
+    let is_listening = record.listening_since().is_some();
+
     let report = |reason, message| Some(Report::new(phase == Phase::Asleep, reason, message));
-    if let Some(hold) = hold {
+    if let Some(holder) = record.holder() {
         let state = if phase == Phase::Asleep { "are stopped" } else { "are stopping" };
-        let pods = if hold.holder.stops_all_pods() { "Pods" } else { "Pods with claims" };
-        let message = format!("the {pods} {state} until {} has copied their volumes", hold.holder);
+        let pods = if record.stopped_pods() == StoppedPods::All { "Pods" } else { "Pods with claims" };
+        let message = format!("the {pods} {state} until {holder} has copied their volumes");
         let obstacle = obstacle.map(|obstacle| format!("; {obstacle}")).unwrap_or_default();
         return report(Reason::HeldForTransfer, format!("{message}{obstacle}"));
     }
     match (phase, obstacle) {
-        (Phase::Awake, None) if listening_since.is_some() => {
+        (Phase::Awake, None) if is_listening => {
             let message = "the Pods run, but stop unless the cluster gets a visit within its idle time";
             report(Reason::AwaitingVisit, message.to_owned())
         }
@@ -132,11 +133,11 @@ fn sleep(index: &RequestIndex, request: &ClusterRequest, cluster: &Cluster) -> O
             let message = obstacle.unwrap_or_else(|| "waiting for the host to stop the Pods".to_owned());
             report(Reason::StoppingPods, message)
         }
-        (Phase::Asleep, _) if is_requested => {
+        (Phase::Asleep, _) if record.is_sleep_requested() => {
             let wake = command("wake", request);
             report(Reason::SleepRequested, format!("the Pods are stopped until you run `{wake}`"))
         }
-        (Phase::Asleep, obstacle) if listening_since.is_some() => {
+        (Phase::Asleep, obstacle) if is_listening => {
             let wake = command("wake", request);
             let message = match obstacle {
                 Some(obstacle) => format!("the Pods are stopped until you run `{wake}`, because {obstacle}"),
@@ -187,20 +188,24 @@ fn filling(index: &RequestIndex, request: &ClusterRequest, cluster: &Cluster) ->
 }
 
 fn moving(index: &RequestIndex, request: &ClusterRequest, cluster: &Cluster) -> Option<Report> {
-    let (state, handled) = match (Move::of(cluster), HandledMove::of(cluster)) {
-        (Ok(state), Ok(handled)) => (state, handled),
-        (Err(damage), _) | (_, Err(damage)) => return Some(Report::of_damage(&damage)),
+    let record = match Record::of(cluster) {
+        Ok(record) => record,
+        Err(damage) => return concerns_move(&damage).then(|| Report::of_damage(&damage)),
     };
-    if state.from.is_some() || state.transfer.is_some() {
-        return Some(running_move(state));
+    if let Some(report) = record.move_status().and_then(running_move) {
+        return Some(report);
     }
+
     let target = request.spec.move_to.clone()?;
     if !index.has_host(cluster) {
         return Some(Report::new(false, Reason::MoveRefused, NOT_VIRTUAL.to_owned()));
     }
     let host = &target.host;
-    let Some(handled) = handled.filter(|handled| handled.target == target) else {
-        let wait = state.progress.map(|cause| format!(": {cause}")).unwrap_or_default();
+    let Some(outcome) = record.move_outcome(&target) else {
+        let wait = match record.move_status() {
+            Some(MoveStatus::Waiting(cause)) => format!(": {cause}"),
+            _ => String::new(),
+        };
         return Some(Report::new(
             true,
             Reason::MoveRequested,
@@ -208,7 +213,7 @@ fn moving(index: &RequestIndex, request: &ClusterRequest, cluster: &Cluster) -> 
         ));
     };
     let retry = format!("`{} --to {host}`", command("move", request));
-    match handled.outcome {
+    match outcome {
         MoveOutcome::Moved => None,
         MoveOutcome::Refused(cause) => {
             let message = format!("the cluster cannot move to host {host}: {cause}. To try again, run {retry}");
@@ -224,14 +229,23 @@ fn moving(index: &RequestIndex, request: &ClusterRequest, cluster: &Cluster) -> 
     }
 }
 
-fn running_move(state: Move) -> Report {
-    let is_requested = state.transfer.as_ref().is_some_and(|transfer| transfer.is_requested);
-    let cause = if is_requested { Reason::MoveRequested } else { Reason::HostDrained };
-    let (None, Some(transfer)) = (state.from, state.transfer) else {
-        let message = "the cluster moves to another host; its Pods restart, and its Services get new addresses";
-        return Report::new(true, cause, message.to_owned());
-    };
-    let reason = if transfer.attempt.is_some() { Reason::CopyingVolumes } else { cause };
-    let progress = state.progress.map(|progress| format!(": {progress}")).unwrap_or_default();
-    Report::new(true, reason, format!("the cluster moves to host {}{progress}", transfer.to))
+fn running_move(status: MoveStatus<'_>) -> Option<Report> {
+    let cause = |is_requested| if is_requested { Reason::MoveRequested } else { Reason::HostDrained };
+    match status {
+        MoveStatus::Waiting(_) | MoveStatus::Blocked(_) => None,
+        MoveStatus::Transferring { to, is_requested, has_stopped, progress } => {
+            let reason = if has_stopped { Reason::CopyingVolumes } else { cause(is_requested) };
+            let progress = progress.map(|progress| format!(": {progress}")).unwrap_or_default();
+            Some(Report::new(true, reason, format!("the cluster moves to host {to}{progress}")))
+        }
+        MoveStatus::Leaving { is_requested, .. } => {
+            let message = "the cluster moves to another host; its Pods restart, and its Services get new addresses";
+            Some(Report::new(true, cause(is_requested), message.to_owned()))
+        }
+    }
+}
+
+/// Returns whether the condition `Moving` reports a damaged annotation, instead of `Sleeping`.
+fn concerns_move(damage: &DamagedState) -> bool {
+    [MOVE, HANDLED_MOVE].contains(&damage.annotation)
 }

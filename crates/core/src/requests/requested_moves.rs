@@ -1,6 +1,7 @@
 //! Checks the `spec.moveTo` of a ClusterRequest, and lists the hosts that it can name.
 
-use allotment_api::requests::{Cluster, ClusterRequest, MoveTarget};
+use allotment_api::requests::{Cluster, ClusterRequest};
+use allotment_lifecycle::RequestedMove;
 use k8s_openapi::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -28,9 +29,10 @@ impl MoveOptions {
 }
 
 impl RequestIndex {
-    /// Returns the `spec.moveTo` of a Cluster's request, or `None` if it has no request.
-    pub fn requested_move(&self, cluster: &Cluster) -> Option<Option<MoveTarget>> {
-        Some(self.request_of(cluster)?.spec.move_to.clone())
+    /// Returns the `spec.moveTo` of a Cluster's request.
+    pub fn requested_move(&self, cluster: &Cluster) -> RequestedMove {
+        let Some(request) = self.request_of(cluster) else { return RequestedMove::Unknown };
+        request.spec.move_to.clone().map_or(RequestedMove::Unset, RequestedMove::To)
     }
 
     /// Returns the options of a request that has a virtual cluster. The request can differ from the stored one.

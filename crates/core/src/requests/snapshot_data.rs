@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use allotment_api::requests::{Cluster, ClusterSnapshot};
+use allotment_lifecycle::{SnapshotId, SnapshotRequest};
 
 use super::index::RequestIndex;
 use crate::metadata::annotation;
-use crate::sleep::{HoldRequest, Holder};
 use crate::snapshots::signatures::take_message;
 use crate::snapshots::volumes::{DataEntry, DataIndex, holding_id, is_version_of};
 use crate::write::ObjectKey;
@@ -17,7 +17,7 @@ impl RequestIndex {
     }
 
     /// Returns the holds that snapshots ask of a Cluster, in the order of their names.
-    pub fn snapshot_holds(&self, cluster: &Cluster) -> Vec<HoldRequest> {
+    pub fn snapshot_holds(&self, cluster: &Cluster) -> Vec<SnapshotRequest> {
         let Some(tenant) = cluster.spec.tenants.iter().find(|tenant| !tenant.released) else { return Vec::new() };
         let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
         let mut requests = Vec::new();
@@ -28,8 +28,8 @@ impl RequestIndex {
             let Some(id) = holding_id(snapshot) else { continue };
             // Only an author with full access to the cluster may stop its Pods.
             if self.is_signed(&snapshot.metadata, || take_message(&key.namespace, uid)) {
-                let holder = Holder::Snapshot { name: key.name.clone(), id };
-                requests.push(HoldRequest::new(holder, snapshot.spec.interrupt_jobs));
+                let interrupts_jobs = snapshot.spec.interrupt_jobs;
+                requests.push(SnapshotRequest { snapshot: SnapshotId { name: key.name.clone(), id }, interrupts_jobs });
             }
         }
         requests

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use allotment_api::hosts::FINALIZER as VIRTUAL_FINALIZER;
 use allotment_api::names;
 use allotment_api::requests::{Cluster, DeletionPolicy};
+use allotment_lifecycle::{Phase, Record};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 
@@ -15,7 +16,6 @@ use super::index::RequestIndex;
 use super::plan::ClusterPlan;
 use super::retention;
 use crate::metadata::{MOVED_FROM, annotate, annotation, has_finalizer, is_forced, remove_finalizers, whole_seconds};
-use crate::sleep::{Phase, Record};
 use crate::write::Kind;
 
 /// What the platform needs of a namespace, apart from its labels.
@@ -68,7 +68,7 @@ pub(super) fn decide_orphan(cluster: &Cluster, now: Timestamp) -> Option<Cluster
             let mark = BTreeMap::from([(names::IDLE_SINCE, Some(whole_seconds(now).to_string()))]);
             return Some(ClusterPlan::MarkIdle(annotate(Kind::Cluster, metadata, &mark)));
         }
-        if !Record::of(cluster).is_ok_and(|record| record.phase == Phase::Asleep) {
+        if !Record::of(cluster).is_ok_and(|record| record.phase() == Phase::Asleep) {
             return None;
         }
     }

@@ -9,13 +9,13 @@
 
 use std::collections::BTreeMap;
 
+use allotment_api::hosts::HostDrain;
 use allotment_api::reasons::SnapshotReason;
 use allotment_api::requests::{ClusterSnapshot, SnapshotContent};
 use serde::{Deserialize, Serialize};
 
 use super::{Stored, needs_replacement, taken_id};
 use crate::metadata::annotation;
-use crate::requests::Move;
 use crate::write::ObjectKey;
 
 /// The annotation with a [`DataIndex`]. Only the platform can write it.
@@ -40,8 +40,29 @@ pub struct DataEntry {
     /// The storage that counts against the team's quota, in bytes.
     pub reserved_bytes: i64,
     /// The progress or the obstacle of a drain that moves the data.
-    #[serde(default, skip_serializing_if = "Move::is_empty")]
-    pub drain: Move,
+    #[serde(default, skip_serializing_if = "DrainState::is_empty")]
+    pub drain: DrainState,
+}
+
+/// How far a drain has come with the data of a snapshot.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct DrainState {
+    /// Why the data cannot move, with the fix.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub obstacle: Option<String>,
+    /// The current step, if it needs no action from a user.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub progress: Option<String>,
+    /// The drain whose transfer has failed for the cause in `obstacle`. Only other settings start another.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failed_drain: Option<HostDrain>,
+}
+
+impl DrainState {
+    fn is_empty(&self) -> bool {
+        *self == DrainState::default()
+    }
 }
 
 /// An index that does not parse.
@@ -90,7 +111,7 @@ impl DataIndex {
 
 impl DataEntry {
     pub fn new(host: &str, reserved_bytes: i64) -> Self {
-        DataEntry { host: host.to_owned(), other_host: None, reserved_bytes, drain: Move::default() }
+        DataEntry { host: host.to_owned(), other_host: None, reserved_bytes, drain: DrainState::default() }
     }
 
     pub fn hosts(&self) -> impl Iterator<Item = &str> {

@@ -1,10 +1,11 @@
 //! Reconciles a ProjectGroup: its list of projects, its status and the order of its deletion.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::reasons::{ConditionType, LifecycleReason, MembershipState, TenancyReason};
+use allotment_api::state;
 use allotment_api::tenancy::names::PROJECT_UIDS;
-use allotment_api::tenancy::{GroupProject, Project, ProjectGroupStatus};
+use allotment_api::tenancy::{GroupProject, Membership, Project, ProjectGroup, ProjectGroupStatus};
 use allotment_machinery::text::join_truncated;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
@@ -17,7 +18,6 @@ use super::snapshot::Group;
 use super::taints::decide_tolerations;
 use super::{Plan, Precondition, Resource, Snapshot, TeamKind, decide_taints};
 use crate::conditions::DesiredCondition;
-use crate::state::has_damaged_memberships;
 use crate::write::ObjectKey;
 
 /// Plans the next write for a ProjectGroup. If it does not exist, plans the removal of any roles that it left.
@@ -49,6 +49,11 @@ pub fn decide_group(snapshot: &Snapshot, key: &ObjectKey, now: Timestamp) -> Opt
         projects: survey.projects,
     };
     Plan::status(Resource::ProjectGroup, &group.object.metadata, old, &status).or_else(|| lifecycle.decide_expiry(now))
+}
+
+/// Returns whether the records of a group's projects do not parse. `ProjectGroup::memberships` reads those as empty.
+pub(crate) fn has_damaged_memberships(group: &ProjectGroup) -> bool {
+    state::read::<BTreeMap<String, Membership>>(&group.metadata, PROJECT_UIDS).is_err()
 }
 
 fn damaged_records(group: &Group) -> Option<DesiredCondition> {

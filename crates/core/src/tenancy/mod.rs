@@ -18,6 +18,7 @@ mod team;
 
 pub use binding::decide_binding;
 pub use group::decide_group;
+pub(crate) use group::has_damaged_memberships;
 pub use known_people::{KNOWN_PEOPLE, KnownPeople, KnownPeopleUpdate, KnownPerson};
 pub use lifecycle::{asks_to_be_kept, outlives_team, without_new_members};
 pub use plan::{Action, JoinEvent, Plan, Precondition, Resource};

@@ -1,13 +1,16 @@
-//! Takes a virtual Cluster through a sleep, a move or a takeover, as part of the provider's reconcile.
+//! Runs the state machine of a virtual Cluster, as part of the provider's reconcile.
 //!
-//! Each step is recorded on the Cluster before it has an effect, and can be repeated.
+//! The crate `lifecycle` makes every decision. This module observes the facts that it asks for, writes each transition
+//! to the Cluster before it has an effect, and hands the cluster to the syncer of its host.
 
+mod apply;
+mod departure;
 pub(crate) mod hold;
 pub(crate) mod move_checks;
 mod move_transfer;
 mod move_volumes;
-mod moves;
-mod sleep;
+mod observe;
+mod pods;
 mod takeover;
 mod visits;
 
@@ -15,27 +18,27 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_api::hosts::HAS_VOLUMES;
+use allotment_api::reasons::ClusterConditionReason;
 use allotment_api::requests::Cluster;
 use allotment_controllers::Controllers;
-use allotment_controllers::providers::{ClusterContext, ProviderError};
+use allotment_controllers::providers::{ClusterContext, Health, ProviderError};
 use allotment_controllers::runtimes::logical::LogicalRuntime;
-use allotment_core::requests::{HandledMove, Move};
-use allotment_core::sleep::{HoldRequest, Record, active_at};
-use allotment_core::state::DamagedState;
+use allotment_lifecycle::Record;
 use allotment_workloads::Kind;
-use jiff::Timestamp;
 use kube::ResourceExt as _;
-use kube::api::{Patch, PatchParams};
-use serde_json::{Value, json};
+use serde_json::json;
 
+use self::observe::Decided;
 use crate::host::Hosts;
 use crate::names::VirtualCluster;
 use crate::replica::Sources;
 use crate::translate::claim_deletion::has_data;
 use crate::translate::volume_history::holds_data;
 
-/// The interval at which an obstacle is checked again.
-const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// Maximum number of transitions in one reconcile. A move of a sleeping cluster needs the most, which is six.
+const MAX_TRANSITIONS: usize = 10;
+/// The delay after which a reconcile that has reached no lasting state is repeated.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 type Result<T> = std::result::Result<T, ProviderError>;
 
@@ -48,60 +51,47 @@ pub(crate) struct Lifecycle<'a> {
     pub(crate) cluster: &'a VirtualCluster,
     /// The Cluster, as of the latest write.
     pub(crate) object: Arc<Cluster>,
-    /// The hold that a move has asked for in this reconcile.
-    pub(crate) requested_hold: Option<HoldRequest>,
-}
-
-/// Whether the syncer of a Cluster's host may have it.
-pub(crate) enum Handover {
-    Now,
-    /// The cluster moves, or the hosts are being checked.
-    Later,
-    /// The cluster cannot run until someone removes the cause in this message.
-    Blocked(String),
-    /// The Cluster's annotations do not say where its Pods may run, or whether they should.
-    Damaged(DamagedState),
-}
-
-/// The state in the annotations of a Cluster.
-struct State {
-    moving: Move,
-    handled_move: Option<HandledMove>,
-    sleep: Record,
-    active_at: Option<Timestamp>,
-}
-
-impl State {
-    fn of(cluster: &Cluster) -> std::result::Result<Self, DamagedState> {
-        Ok(State {
-            moving: Move::of(cluster)?,
-            handled_move: HandledMove::of(cluster)?,
-            sleep: Record::of(cluster)?,
-            active_at: active_at(cluster)?,
-        })
-    }
 }
 
 impl Lifecycle<'_> {
-    /// Takes the next steps.
-    pub(crate) async fn reconcile(mut self) -> Result<Handover> {
-        let state = match State::of(&self.object) {
-            Ok(state) => state,
+    /// Takes the next steps. Returns the cluster's health if something keeps it from running.
+    pub(crate) async fn reconcile(mut self) -> Result<Option<Health>> {
+        let mut record = match Record::of(&self.object) {
+            Ok(record) => record,
             Err(damage) => {
                 // The syncer could start Pods that sleep, or that still run on another host.
-                self.hosts.remove_cluster(&self.cluster.key, |_| true);
+                self.withdraw();
                 // A deletion waits for this report.
                 self.report_volumes().await?;
-                return Ok(Handover::Damaged(damage));
+                return Ok(Some(Health::Unhealthy {
+                    reason: ClusterConditionReason::Failed,
+                    message: damage.to_string(),
+                }));
             }
         };
         self.runtime.record_images(self.context, &self.object).await?;
-        let is_on_host = self.reconcile_move(state.moving, state.handled_move).await?;
         self.report_volumes().await?;
-        if !self.reconcile_hold(&state.sleep).await? {
-            self.reconcile_sleep(state.sleep, state.active_at).await?;
+
+        for _ in 0..MAX_TRANSITIONS {
+            let Some(intent) = self.observe_intent() else { break };
+            let Decided { plan, selection } = Box::pin(self.decide(&record, &intent)).await?;
+            self.write(&plan).await?;
+            drop(selection);
+            self.apply_effects(&plan.effects).await?;
+
+            if plan.next == record {
+                return Ok(self.settle(plan));
+            }
+            // This reconcile is for the old host.
+            if plan.new_host.is_some() {
+                self.requeue(Duration::ZERO);
+                return Ok(None);
+            }
+            record = plan.next;
         }
-        if is_on_host { self.reconcile_takeover().await } else { Ok(Handover::Later) }
+
+        self.requeue(RETRY_DELAY);
+        Ok(None)
     }
 
     /// Records whether a deleted cluster has data, which decides how long its grace is.
@@ -149,22 +139,6 @@ impl Lifecycle<'_> {
 
     fn requeue(&self, delay: Duration) {
         self.controllers.reconcile_cluster(&self.cluster.key, delay);
-    }
-
-    /// Applies a merge patch to the Cluster, unless that has changed since it was read.
-    async fn patch(&mut self, mut patch: Value) -> Result<()> {
-        let mut desired = json!(*self.object);
-        allotment_core::write::merge_apply(&mut desired, &patch);
-        let desired: Cluster = serde_json::from_value(desired).map_err(failed)?;
-        if (desired.annotations(), &desired.spec) == (self.object.annotations(), &self.object.spec) {
-            return Ok(());
-        }
-        patch["metadata"]["resourceVersion"] = json!(self.object.resource_version());
-        let api = kube::Api::<Cluster>::namespaced(self.hosts.leader.platform.clone(), &self.cluster.key.namespace);
-        let updated = api.patch(&self.cluster.key.name, &PatchParams::default(), &Patch::Merge(patch)).await?;
-        self.controllers.observe_cluster(updated.clone());
-        self.object = Arc::new(updated);
-        Ok(())
     }
 }
 

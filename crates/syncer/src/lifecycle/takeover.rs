@@ -1,86 +1,83 @@
-//! Holds a cluster back while another instance of the platform has its Pods, and until those have stopped
-//! (docs/adr/backups-and-snapshots.md#takeovers).
+//! Observes whether another instance of the platform has a cluster's Pods (docs/adr/backups-and-snapshots.md#takeovers).
 //!
 //! The original platform may have moved the cluster after the backup. The host that the backup names must then neither
 //! start the Pods a second time, nor pass its volumes off as the newest.
-
-use std::time::Duration;
 
 use allotment_api::hosts::HostConfig;
 use allotment_api::reasons::{HostCondition, HostReason};
 use allotment_controllers::instance::read_instance;
 use allotment_fields::Fields as _;
+use allotment_lifecycle::{Custody, OtherHosts};
 use allotment_machinery::time;
 use allotment_workloads::{Kind, Object, is_finished};
 use jiff::Timestamp;
 use kube::ResourceExt as _;
-use serde_json::json;
 
-use super::{Handover, Lifecycle, RECHECK_INTERVAL, Result};
+use super::{Lifecycle, Result};
 use crate::connections::{has_passed, has_reason, is_taken};
 use crate::sync::Syncer;
 use crate::translate::status;
 use crate::translate::volume_history::{Left, is_superseded_by, used_since};
 
-/// The interval while a host is checked, or stops Pods.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Annotation on a Cluster: the time of the last takeover after which the other hosts have let go of it.
-const TAKEOVER_CHECKED: &str = "virtual.allotment.dev/takeover-checked";
 const UNKNOWN: &str = "another instance of the platform may run or stop this Pod; see `allot explain cluster`";
 
 impl Lifecycle<'_> {
-    pub(super) async fn reconcile_takeover(&mut self) -> Result<Handover> {
-        let hosts = self.hosts;
-        let now = hosts.leader.env.now();
-        if hosts.config(&self.cluster.host).is_some_and(|config| is_taken(&config)) {
-            hosts.remove_cluster(&self.cluster.key, |_| true);
-            self.rewrite_all(Kind::Pod, &|pod| {
-                if pod.text("status.phase") == "Running" {
-                    pod.set("status", status::of_unknown(pod, UNKNOWN, now));
-                }
-                true
-            })
-            .await?;
-            return Ok(Handover::Later);
+    pub(super) fn observe_custody(&self) -> Custody {
+        if self.hosts.config(&self.cluster.host).is_some_and(|config| is_taken(&config)) {
+            return Custody::Taken;
         }
-        if hosts.has_cluster(self.cluster) {
-            return Ok(Handover::Now);
-        }
-        let instance = read_instance(&hosts.leader.platform).await?;
-        let is_inherited = self.object.creation_timestamp().is_some_and(|time| instance.predates_takeover(time.0, now));
-        if !is_inherited {
-            return Ok(Handover::Now);
-        }
-        let Some(takeover) = instance.taken_over_at.max(instance.restored_at) else { return Ok(Handover::Now) };
-        let record = time::format(takeover);
-        if self.object.annotations().get(TAKEOVER_CHECKED) == Some(&record) {
-            return Ok(Handover::Now);
-        }
-        let Some(own) = hosts.syncer(&self.cluster.host).filter(|syncer| syncer.is_listed()) else {
-            let is_down = hosts.config(&self.cluster.host).is_none_or(|config| is_unreachable(&config));
-            self.requeue(if is_down { RECHECK_INTERVAL } else { POLL_INTERVAL });
-            return Ok(Handover::Later);
-        };
-        for config in hosts.all_configs().iter().filter(|config| config.name_any() != self.cluster.host) {
-            if let Some(handover) = self.check_other_host(&own, config, takeover).await? {
-                return Ok(handover);
-            }
-        }
-        self.patch(json!({"metadata": {"annotations": {TAKEOVER_CHECKED: record}}})).await?;
-        Ok(Handover::Now)
+        if self.hosts.has_cluster(self.cluster) { Custody::Synced } else { Custody::Nobody }
     }
 
-    /// Returns why the cluster must wait for a host that the original platform may have moved it to.
-    async fn check_other_host(
-        &self,
-        own: &Syncer,
-        config: &HostConfig,
-        takeover: Timestamp,
-    ) -> Result<Option<Handover>> {
+    /// Identifies the restore or takeover through which the platform has inherited the cluster.
+    pub(super) async fn describe_takeover(&self) -> Result<Option<String>> {
+        Ok(self.read_takeover().await?.map(time::format))
+    }
+
+    pub(super) async fn check_other_hosts(&self) -> Result<OtherHosts> {
+        let hosts = self.hosts;
+        let Some(takeover) = self.read_takeover().await? else { return Ok(OtherHosts::Clear) };
+        let Some(own) = hosts.syncer(&self.cluster.host).filter(|syncer| syncer.is_listed()) else {
+            let is_down = hosts.config(&self.cluster.host).is_none_or(|config| is_unreachable(&config));
+            return Ok(if is_down { OtherHosts::OwnHostDown } else { OtherHosts::Checking });
+        };
+
+        for config in hosts.all_configs().iter().filter(|config| config.name_any() != self.cluster.host) {
+            let found = self.check_other_host(&own, config, takeover).await?;
+            if found != OtherHosts::Clear {
+                return Ok(found);
+            }
+        }
+        Ok(OtherHosts::Clear)
+    }
+
+    pub(super) async fn mark_pods_unknown(&self) -> Result<()> {
+        // The syncer would overwrite the marks.
+        self.withdraw();
+
+        let now = self.hosts.leader.env.now();
+        self.rewrite_all(Kind::Pod, &|pod| {
+            if pod.text("status.phase") == "Running" {
+                pod.set("status", status::of_unknown(pod, UNKNOWN, now));
+            }
+            true
+        })
+        .await
+    }
+
+    async fn read_takeover(&self) -> Result<Option<Timestamp>> {
+        let now = self.hosts.leader.env.now();
+        let instance = read_instance(&self.hosts.leader.platform).await?;
+        let is_inherited = self.object.creation_timestamp().is_some_and(|time| instance.predates_takeover(time.0, now));
+        Ok(if is_inherited { instance.taken_over_at.max(instance.restored_at) } else { None })
+    }
+
+    /// Checks a host that the original platform may have moved the cluster to.
+    async fn check_other_host(&self, own: &Syncer, config: &HostConfig, takeover: Timestamp) -> Result<OtherHosts> {
         let name = config.name_any();
         let namespace = &self.cluster.namespace;
         if config.spec.drain.as_ref().is_some_and(|drain| drain.host_is_lost) {
-            return Ok(None);
+            return Ok(OtherHosts::Clear);
         }
         if is_unreachable(config) {
             // A host that is down holds back only the clusters whose Pods have gone somewhere.
@@ -89,20 +86,18 @@ impl Lifecycle<'_> {
                 (is_earlier && !is_finished(pod)).then(String::new)
             };
             if !own.has_no_pods(namespace) || self.find(Kind::Pod, ran_before).await?.is_none() {
-                return Ok(None);
+                return Ok(OtherHosts::Clear);
             }
-            self.requeue(RECHECK_INTERVAL);
-            return Ok(Some(blocked_by(&name, "is unavailable")));
+            return Ok(OtherHosts::Unavailable(name));
         }
-        let other = self.hosts.syncer(&name).filter(|syncer| syncer.is_listed());
-        let Some(other) = other.clone().filter(|syncer| syncer.has_no_pods(namespace)) else {
-            self.requeue(POLL_INTERVAL);
-            return Ok(Some(match other {
-                Some(_) => blocked_by(&name, "has not stopped them yet"),
-                None if is_taken(config) => blocked_by(&name, "another instance of the platform holds"),
-                None => Handover::Later,
-            }));
+
+        let Some(other) = self.hosts.syncer(&name).filter(|syncer| syncer.is_listed()) else {
+            return Ok(if is_taken(config) { OtherHosts::Taken(name) } else { OtherHosts::Checking });
         };
+        if !other.has_no_pods(namespace) {
+            return Ok(OtherHosts::Running(name));
+        }
+
         // A host that was lost has not learned that the cluster has left it.
         let others = other.volumes(namespace);
         for copy in own.volumes(namespace).iter().filter(|copy| Left::of(copy).is_none()) {
@@ -111,15 +106,8 @@ impl Lifecycle<'_> {
                 own.mark_left(copy, left_at).await?;
             }
         }
-        Ok(None)
+        Ok(OtherHosts::Clear)
     }
-}
-
-fn blocked_by(host: &str, state: &str) -> Handover {
-    Handover::Blocked(format!(
-        "the cluster's Pods may run on host {host}, which {state}; if that lasts, an operator can repair the host, or run \
-         `allot host drain {host} --lost`"
-    ))
 }
 
 /// Returns whether a host has failed its last check, or belongs to another provider.

@@ -6,15 +6,14 @@ use std::time::Duration;
 use allotment_api::hosts::URLS;
 use allotment_api::reasons::HostCondition;
 use allotment_core::nodes::ImageFault;
-use allotment_core::requests::Filling;
-use allotment_core::sleep::visits::{Backend, DEPENDENCY_TIMEOUT, START_TIMEOUT, WakeStep, decide_wake};
-use allotment_core::sleep::{Phase, ROUTE_DELAY, Record};
 use allotment_fields::Fields as _;
+use allotment_lifecycle::{Backend, Backends, START_TIMEOUT};
 use allotment_machinery::json::Value;
 use allotment_workloads::{Kind, Object, has_outdated_pods, is_finished, pod_selector};
 use jiff::Timestamp;
 use kube::ResourceExt as _;
 
+use super::pods::scheduling_message;
 use super::{Lifecycle, Result, failed};
 use crate::connections::has_passed;
 use crate::names::Source;
@@ -26,17 +25,11 @@ use crate::translate::stop::{Mark, runs_to_completion};
 use crate::translate::traffic::visits::{backend_ports, selects_other_protocol};
 use crate::views::Service;
 
-/// The interval at which a wake checks its timeouts. The syncer reports each change of a Pod.
-const WAKE_INTERVAL: Duration = Duration::from_secs(1);
-/// The interval at which a wake reads the host's EndpointSlices, which follow the Pods within a moment.
-const ENDPOINTS_INTERVAL: Duration = Duration::from_millis(100);
-/// The age of a wake after which it no longer waits for those, or for the copies of its routes.
-const HOST_TIMEOUT: Duration = Duration::from_secs(60);
 /// The restarts after which a container counts as failing. Many exit once or twice until their database is ready.
 const MAX_RESTARTS: i32 = 3;
 
 /// A Service behind a route, with the state of its best Pod.
-struct ObservedBackend {
+pub(super) struct ObservedBackend {
     source: Source,
     /// `None` if the Service does not exist.
     service: Option<Object>,
@@ -92,16 +85,14 @@ impl Lifecycle<'_> {
         Ok(None)
     }
 
-    /// Names a route that still leads to the Pods, although the record has listened for a while.
-    pub(super) fn find_unheard_route(&self, record: &Record) -> Option<String> {
-        let start = record.listening_since?.max(self.synced_since()?);
-        let remaining = self.hosts.leader.env.until(start + ROUTE_DELAY);
-        if !remaining.is_zero() {
-            self.requeue(remaining);
-            return None;
-        }
+    /// Names a route whose copy leads to the Pods.
+    pub(super) fn find_route_to_pods(&self) -> Option<String> {
         let route = self.published_routes().into_iter().find(|route| route.leads_to_pods)?;
-        Some(format!("the host has not pointed {} at the platform; see its Events", describe(&route.source)))
+        Some(describe(&route.source))
+    }
+
+    pub(super) fn has_copied_routes(&self) -> bool {
+        self.hosts.syncer(&self.cluster.host).is_some_and(|syncer| syncer.has_copied_routes(self.cluster))
     }
 
     /// Returns whether a controller has yet to replace Pods, which a wake would otherwise start.
@@ -112,52 +103,6 @@ impl Lifecycle<'_> {
             }
         }
         Ok(false)
-    }
-
-    /// Returns the next record of a waking cluster, unless its routes can return to the Pods.
-    pub(super) async fn wait_for_backends(&self, record: &Record) -> Result<Option<Record>> {
-        let now = self.hosts.leader.env.now();
-        let mut next = Record {
-            phase: Phase::Waking,
-            listening_since: record.listening_since,
-            active_at: record.active_at,
-            ..Record::default()
-        };
-        let elapsed = record.active_at.map_or(Duration::MAX, |start| now.duration_since(start).unsigned_abs());
-        // No Pod starts before the claims of a copy are filled, so that time must not count against the application.
-        if matches!(Filling::of(&self.object), Ok(Some(Filling::Progress(_)))) {
-            if elapsed >= DEPENDENCY_TIMEOUT {
-                next.active_at = Some(now);
-            }
-            return Ok(Some(next));
-        }
-        // After a restart or a move, the syncer has yet to list the routes, or to copy them.
-        let syncer = self.hosts.syncer(&self.cluster.host).filter(|syncer| syncer.is_listed());
-        let knows_routes = syncer.is_some_and(|it| it.has_copied_routes(self.cluster) || elapsed >= HOST_TIMEOUT);
-        if !knows_routes {
-            next.obstacle = self.outage();
-            self.requeue(WAKE_INTERVAL);
-            return Ok(Some(next));
-        }
-        let mut backends = self.read_backends().await?;
-        let are_all_ready = self.observe_pods(&mut backends, elapsed).await?;
-        let states: Vec<Backend> = backends.iter().map(|backend| backend.state).collect();
-        match decide_wake(&states, are_all_ready, elapsed) {
-            WakeStep::ReturnRoutes if elapsed < HOST_TIMEOUT && self.awaits_endpoints(&backends).await => {
-                self.requeue(ENDPOINTS_INTERVAL);
-            }
-            WakeStep::ReturnRoutes => return Ok(None),
-            WakeStep::Wait => {
-                next.obstacle = self.outage();
-                self.requeue(WAKE_INTERVAL);
-            }
-            WakeStep::Report(failure) => {
-                let best = backends.into_iter().max_by_key(|backend| backend.state);
-                next.failure = Some(failure);
-                next.obstacle = self.outage().or(best.map(|backend| backend.cause));
-            }
-        }
-        Ok(Some(next))
     }
 
     fn published_routes(&self) -> Vec<PublishedRoute> {
@@ -191,7 +136,7 @@ impl Lifecycle<'_> {
         Ok(None)
     }
 
-    async fn read_backends(&self) -> Result<Vec<ObservedBackend>> {
+    pub(super) async fn read_backends(&self) -> Result<Vec<ObservedBackend>> {
         let mut sources = BTreeSet::new();
         for route in self.published_routes() {
             let Some(object) = self.read(&route.source).await? else { continue };
@@ -210,8 +155,12 @@ impl Lifecycle<'_> {
         Ok(backends)
     }
 
-    /// Gives each backend the state of its best Pod. Returns whether no server of the cluster is still starting.
-    async fn observe_pods(&self, backends: &mut [ObservedBackend], since_wake: Duration) -> Result<bool> {
+    /// Gives each backend the state of its best Pod.
+    pub(super) async fn observe_backends(
+        &self,
+        backends: &mut [ObservedBackend],
+        since_wake: Duration,
+    ) -> Result<Backends> {
         let now = self.hosts.leader.env.now();
         let selectors: Vec<_> =
             backends.iter().map(|it| it.service.as_ref().map(|service| pod_selector(Kind::Service, service))).collect();
@@ -234,11 +183,14 @@ impl Lifecycle<'_> {
                 }
             }
         }
-        Ok(are_all_ready)
+
+        let best = backends.iter().max_by_key(|backend| backend.state);
+        let states = backends.iter().map(|backend| backend.state).collect();
+        Ok(Backends { states, are_all_ready, cause: best.map(|backend| backend.cause.clone()) })
     }
 
     /// Returns whether the host has yet to list a ready Pod. A route that returned now would give an error.
-    async fn awaits_endpoints(&self, backends: &[ObservedBackend]) -> bool {
+    pub(super) async fn awaits_endpoints(&self, backends: &[ObservedBackend]) -> bool {
         let Some(syncer) = self.hosts.syncer(&self.cluster.host) else { return false };
         let unready = syncer.services_without_endpoints(self.cluster).await;
         backends.iter().any(|it| it.state == Backend::Ready && unready.contains(&it.source.copy_name()))
@@ -279,11 +231,6 @@ fn find_lasting_fault(pod: &Object, container: &Value) -> Option<&'static str> {
         }
         _ => None,
     }
-}
-
-fn scheduling_message(pod: &Object) -> Option<&str> {
-    let condition = pod.condition("PodScheduled").filter(|it| it.text("reason") == "Unschedulable")?;
-    Some(condition.text("message"))
 }
 
 fn describe_unready(pod: &Object) -> String {

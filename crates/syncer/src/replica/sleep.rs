@@ -7,13 +7,12 @@ use std::time::Duration;
 use allotment_api::names::{ACTIVE_AT, SLEEP};
 use allotment_api::requests::Cluster;
 use allotment_apiserver::server::NeededPods;
-use allotment_core::sleep::{MIN_IDLE_TIME, Phase, Policy, Record, active_at};
 use allotment_fields::Fields as _;
 use allotment_framework::ObjectKey;
+use allotment_lifecycle::{MIN_IDLE_TIME, Phase, Record, SleepPolicy, StoppedPods};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_store::Tenant;
 use allotment_workloads::Kind;
-use jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::api::{Patch, PatchParams};
 use serde_json::json;
@@ -49,16 +48,7 @@ pub(crate) fn is_followed(cluster: &Cluster) -> bool {
 
 /// Returns whether a Cluster's Pods may run. With a damaged record, that is unknown.
 pub(crate) fn is_awake(cluster: &Cluster) -> bool {
-    Record::of(cluster).is_ok_and(|record| !record.is_asleep())
-}
-
-/// Returns whether `last`, the recorded activity, is too old to stand for an activity at `now`.
-pub(crate) fn is_report_due(policy: &Policy, record: &Record, last: Option<Timestamp>, now: Timestamp) -> bool {
-    // Any other value than the one in the record ends these states.
-    if record.is_asleep() || record.is_checking_for_visits() {
-        return record.active_at == last;
-    }
-    last.is_some_and(|last| now.duration_since(last).unsigned_abs() >= policy.report_interval())
+    Record::of(cluster).is_ok_and(|record| !record.is_stopped())
 }
 
 impl VirtualClusters {
@@ -67,7 +57,7 @@ impl VirtualClusters {
         self.directory.controllers()?.cluster(&ObjectKey::new(context.namespace, context.name))
     }
 
-    pub(crate) fn sleep_policy(&self, cluster: &Cluster) -> Option<Policy> {
+    pub(crate) fn sleep_policy(&self, cluster: &Cluster) -> Option<SleepPolicy> {
         self.directory.controllers()?.try_with_index(|index| index.sleep_policy(cluster))
     }
 
@@ -77,7 +67,7 @@ impl VirtualClusters {
         let mut has_waited = false;
         while let Some(cluster) = self.cluster_of(tenant) {
             let record = Record::of(&cluster).map_err(|damage| damage.to_string())?;
-            if record.is_requested
+            if record.is_sleep_requested()
                 && let Some(ObjectKey { namespace, name }) = request_of(&cluster)
             {
                 return Err(format!(
@@ -86,16 +76,17 @@ impl VirtualClusters {
             }
             self.report(tenant, &cluster).await;
             // A transfer can take much longer than a client waits.
-            if let Some(hold) = &record.hold {
-                if record.spares_pods_without_claims() && !self.needs_claim(tenant, needs).await {
+            if let Some(holder) = record.holder() {
+                let spares_pods = record.stopped_pods() == StoppedPods::WithClaims;
+                if spares_pods && !self.needs_claim(tenant, needs).await {
                     break;
                 }
-                let pods = if record.spares_pods_without_claims() { "Pod with a claim" } else { "Pod" };
-                return Err(format!("the cluster runs no {pods} until {} has copied its volumes", hold.holder));
+                let pods = if spares_pods { "Pod with a claim" } else { "Pod" };
+                return Err(format!("the cluster runs no {pods} until {holder} has copied its volumes"));
             }
-            let is_ready = match record.phase {
+            let is_ready = match record.phase() {
                 Phase::Awake => true,
-                Phase::Waking => record.obstacle.is_some() || self.has_started(tenant, needs).await,
+                Phase::Waking => record.pod_obstacle().is_some() || self.has_started(tenant, needs).await,
                 _ => false,
             };
             if is_ready || Instant::now() >= deadline {
@@ -135,16 +126,15 @@ impl VirtualClusters {
         }
     }
 
-    /// Writes the current time, if [`is_report_due`].
+    /// Writes the current time, if [`Record::is_report_due`].
     pub(crate) async fn report(&self, tenant: &Tenant, cluster: &Cluster) {
         let (Some(server), Some(platform)) = (self.server(), self.directory.platform()) else { return };
         let Some(controllers) = self.directory.controllers() else { return };
         let Some(policy) = self.sleep_policy(cluster) else { return };
         // The leader reports damaged state, and a write here would hide it.
         let Ok(record) = Record::of(cluster) else { return };
-        let Ok(last) = active_at(cluster) else { return };
         let now = server.clock().now();
-        if !is_report_due(&policy, &record, last, now) || !self.reports.try_start(tenant) {
+        if !record.is_report_due(&policy, now) || !self.reports.try_start(tenant) {
             return;
         }
         let patch =

@@ -1,8 +1,8 @@
 //! Reads the images that were loaded for a cluster, decides which ones its Pods pull, and reports their problems.
 
 use allotment_api::requests::Cluster;
+use allotment_api::state::DamagedState;
 use allotment_core::loaded_images::LoadedImages;
-use allotment_core::state::DamagedState;
 use allotment_fields::Fields as _;
 use allotment_machinery::json::Value;
 use allotment_workloads::{Kind, Object};

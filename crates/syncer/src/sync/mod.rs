@@ -63,9 +63,9 @@ use allotment_apiserver::shares::{HostShare, HostWork};
 use allotment_controllers::Controllers;
 use allotment_controllers::instance::read_instance;
 use allotment_controllers::runtimes::logical::Tenants;
-use allotment_core::sleep::Record;
 use allotment_fields::Fields as _;
 use allotment_framework::{Env, Next, ObjectKey, Queue, ReconcileError};
+use allotment_lifecycle::StoppedPods;
 use allotment_machinery::json::Value;
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_machinery::time;
@@ -234,8 +234,8 @@ impl Syncer {
     }
 
     /// Returns whether the host is known to have none of the Pods that a sleep or a hold stops.
-    pub(crate) fn has_stopped(&self, namespace: &str, record: &Record) -> bool {
-        if !record.spares_pods_without_claims() {
+    pub(crate) fn has_stopped(&self, namespace: &str, pods: StoppedPods) -> bool {
+        if pods != StoppedPods::WithClaims {
             return self.has_no_pods(namespace);
         }
         let copies = self.cache.list(Kind::Pod, namespace, usize::MAX);

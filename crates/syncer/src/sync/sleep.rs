@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
-use allotment_core::sleep::{Phase, Record};
 use allotment_fields::Fields as _;
 use allotment_framework::{Next, ReconcileError};
+use allotment_lifecycle::{Phase, Record};
 use allotment_workloads::{Kind, Object, is_finished};
 
 use super::{Result, Scope, Work};
@@ -29,12 +29,9 @@ impl Scope<'_> {
 
     /// Enqueues all Pods if the sleep has changed, beginning with the namespaces of CoreDNS and of webhooks.
     pub(super) async fn follow_sleep(&self) -> Result<()> {
-        let Some(mut current) = self.sleep() else { return Ok(()) };
-        // These change while the Pods start, and need no Pod to be enqueued.
-        current.obstacle = None;
-        current.failure = None;
-        current.listening_since = None;
-        if self.state.memory().sleep != current && matches!(current.phase, Phase::Stopping | Phase::Waking) {
+        let Some(record) = self.sleep() else { return Ok(()) };
+        let orders = record.pod_orders();
+        if self.state.memory().pod_orders != orders && matches!(record.phase(), Phase::Stopping | Phase::Waking) {
             let sources = &self.syncer.leader.replica.sources;
             let mut pods = self.keys(Kind::Pod).await?;
             let webhooks = webhook_pods::find_services(sources, &self.cluster.tenant).await;
@@ -44,14 +41,14 @@ impl Scope<'_> {
             });
             pods.into_iter().for_each(|pod| self.enqueue(&Work::Object(pod)));
         }
-        self.state.memory().sleep = current;
+        self.state.memory().pod_orders = orders;
         Ok(())
     }
 
     /// Lets the provider check whether the cluster has fallen asleep or woken up, or must wake for a Job.
     pub(super) fn report_sleep(&self) {
         let Some(record) = self.sleep() else { return };
-        if matches!(record.phase, Phase::Stopping | Phase::Waking) || record.is_listening() {
+        if matches!(record.phase(), Phase::Stopping | Phase::Waking) || record.listening_since().is_some() {
             self.reconcile_cluster_soon();
         }
     }
@@ -89,23 +86,23 @@ impl Scope<'_> {
         }
         // A Pod that has not been on the host must still pass the quotas.
         let has_room = copy.is_some() || pod.has("status.startTime") || Mark::of(pod).is_some();
-        let goal = if has_room && self.resumes_after_hold() { Mark::Held } else { Mark::Sleeping };
+        let goal = if has_room && self.keeps_room() { Mark::Held } else { Mark::Sleeping };
         self.rewrite(Kind::Pod, pod, |pod| stop_pod(pod, goal, copy.as_ref(), self.now())).await?;
         Ok(true)
     }
 
-    fn resumes_after_hold(&self) -> bool {
-        self.sleep().is_some_and(|record| record.resumes_after_hold())
+    fn keeps_room(&self) -> bool {
+        self.sleep().is_some_and(|record| record.keeps_room())
     }
 
     fn must_stop(&self, pod: &Object) -> bool {
-        let is_asleep = || self.sleep().is_some_and(|record| record.stops_pod(Pod(pod).mounts_claim()));
+        let is_asleep = || self.sleep().is_some_and(|record| record.stopped_pods().includes(Pod(pod).mounts_claim()));
         match Mark::of(pod) {
             _ if pod.is_terminating() => false,
             // The copy may be ending already, so a wake cannot undo the stop.
             Some(Mark::Stopping) => true,
             Some(Mark::Sleeping) => false,
-            Some(Mark::AwaitingQuota | Mark::Held) => is_asleep() && !self.resumes_after_hold(),
+            Some(Mark::AwaitingQuota | Mark::Held) => is_asleep() && !self.keeps_room(),
             Some(Mark::Moving | Mark::Restarting) => is_asleep(),
             None => !is_stopped(pod) && is_asleep(),
         }
@@ -114,7 +111,7 @@ impl Scope<'_> {
     /// Lets a stopped Pod without a copy start again, once the cluster is awake and its quotas have room.
     pub(super) async fn resume(&self, source: &Source, pod: &Object) -> Result<Next> {
         self.delete_tokens(source).await?;
-        if self.sleep().is_none_or(|record| record.stops_pod(Pod(pod).mounts_claim())) {
+        if self.sleep().is_none_or(|record| record.stopped_pods().includes(Pod(pod).mounts_claim())) {
             return Ok(Next::Change);
         }
         if !matches!(Mark::of(pod), Some(Mark::Moving | Mark::Held)) {

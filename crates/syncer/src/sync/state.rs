@@ -61,7 +61,7 @@ pub(super) struct Memory {
     /// The ClusterRequest for which the work that depends on it was last enqueued.
     pub(super) request: Option<ObjectKey>,
     /// The sleep for which the Pods were last enqueued, without its obstacle.
-    pub(super) sleep: allotment_core::sleep::Record,
+    pub(super) pod_orders: allotment_lifecycle::PodOrders,
     /// The mode for which the routes were last enqueued.
     pub(super) visit_mode: VisitMode,
     pub(super) is_visit_service_rejected: bool,

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use allotment_api::requests::Cluster;
 use allotment_controllers::providers::ClusterContext;
-use allotment_core::requests::{Move, RETENTION};
+use allotment_core::requests::RETENTION;
 use allotment_framework::{Next, ObjectKey, ReconcileError, is_conflict};
+use allotment_lifecycle::Whereabouts;
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_workloads::{Kind, Object, is_finished};
 use jiff::{SignedDuration, Timestamp};
@@ -47,10 +48,10 @@ impl Syncer {
         let end = self.retention_end(recorded_end(&namespace)).await?;
         let retention = match cluster.filter(is_owner) {
             // With a damaged record, the move may be unfinished.
-            Some(cluster) if !Move::of(&cluster).is_ok_and(|state| state.from.is_none()) => {
+            Some(cluster) if !Whereabouts::of(&cluster).is_ok_and(|hosts| hosts.origin.is_none()) => {
                 return Ok(Next::After(MOVE_INTERVAL));
             }
-            Some(cluster) if Move::of(&cluster).is_ok_and(|state| state.destination() == Some(self.name.as_str())) => {
+            Some(cluster) if Whereabouts::known(&cluster).destination.as_ref() == Some(&self.name) => {
                 return Ok(Next::After(ARRIVAL_INTERVAL));
             }
             Some(cluster) if cluster.spec.cluster_provider_ref.profile != self.name => {

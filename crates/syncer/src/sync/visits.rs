@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use allotment_core::sleep::Record;
 use allotment_fields::Fields as _;
 use allotment_framework::{Next, ReconcileError};
+use allotment_lifecycle::Record;
 use allotment_workloads::Kind;
 use jiff::Timestamp;
 use tracing::debug;
@@ -166,7 +166,7 @@ impl Scope<'_> {
     fn observe_visit_mode(&self) -> Option<VisitMode> {
         let leader = &self.syncer.leader;
         let cluster = leader.controllers()?.cluster(&self.cluster.key)?;
-        if Record::of(&cluster).ok()?.is_listening() {
+        if Record::of(&cluster).ok()?.listening_since().is_some() {
             return Some(VisitMode::Listening);
         }
         // While the policy is unknown, the routes must still return to the Pods.

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use allotment_apiserver::ResponseBody;
 use allotment_apiserver::listener::{ConnectionState, RequestHandler};
-use allotment_core::sleep::visits::Reception;
 use allotment_framework::ObjectKey;
+use allotment_lifecycle::Reception;
 use bytes::Bytes;
 use http::request::Parts;
 use http::{Request, Response, Version};

@@ -3,9 +3,9 @@
 use allotment_api::names::MOVE;
 use allotment_api::reasons::SnapshotReason;
 use allotment_api::requests::ClusterSnapshot;
-use allotment_core::sleep::Record;
 use allotment_core::snapshots::volumes::pending_id;
 use allotment_fields::Fields as _;
+use allotment_lifecycle::Record;
 use allotment_machinery::json;
 use allotment_volumes::is_unfilled;
 use allotment_workloads::{Kind, Object};
@@ -50,8 +50,8 @@ fn find_unfinished_snapshots(snapshots: &[ClusterSnapshot]) -> Vec<String> {
 fn find_held_clusters(model: &Model) -> Vec<String> {
     let mut violations = Vec::new();
     for (key, cluster) in &model.clusters {
-        if let Some(hold) = Record::of(cluster).expect("the record is intact").hold {
-            violations.push(format!("Cluster {key} stays held by {}", hold.holder));
+        if let Some(holder) = Record::of(cluster).expect("the record is intact").holder() {
+            violations.push(format!("Cluster {key} stays held by {holder}"));
         }
         // No host is drained any more, so a move has nothing to wait for.
         if let Some(record) = cluster.annotations().get(MOVE) {

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use allotment_api::hosts::HostConfig;
 use allotment_api::requests::Cluster;
-use allotment_core::requests::Move;
 use allotment_framework::{Change, ObjectCache, ObjectKey, Queue};
+use allotment_lifecycle::Whereabouts;
 
 use super::{Queues, State};
 use crate::area::Cached;
@@ -38,7 +38,7 @@ impl State {
 /// Enqueues the hosts that have gained or lost a Cluster.
 pub(super) fn enqueue_cluster(state: &State, queues: &Queues, change: &Change<Cluster>) {
     let hosts = |side: &Option<Arc<Cluster>>| {
-        side.as_ref().map(|it| [Some(it.spec.cluster_provider_ref.profile.clone()), Move::known_origin(it)])
+        side.as_ref().map(|it| [Some(it.spec.cluster_provider_ref.profile.clone()), Whereabouts::known(it).origin])
     };
     let sides = [hosts(&change.before), hosts(&change.after)];
     if sides[0] != sides[1] {

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use allotment_api::requests::Cluster;
+use allotment_api::state::DamagedState;
 
 use super::RequestIndex;
 use crate::api_groups::{CLAIMS, Claims};
 use crate::metadata::annotation;
-use crate::state::DamagedState;
 use crate::write::ObjectKey;
 
 /// The annotation [`CLAIMS`] of a Cluster, and the result of parsing it.

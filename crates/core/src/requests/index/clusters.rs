@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use allotment_api::reasons::ConditionType;
 use allotment_api::requests::{Cluster, ClusterSpec, ClusterStatus, Tenant};
+use allotment_lifecycle::Whereabouts;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::{MAX_DELETED_CLUSTERS, RequestIndex, provisioning_start, set_member, tenant_key};
@@ -17,7 +18,6 @@ use crate::nodes::mounts;
 use crate::providers::node_pool::{node_problem, node_version};
 use crate::requests::cluster::stores_landscape;
 use crate::requests::copies::{copy_failure, copy_progress};
-use crate::requests::move_state::Move;
 use crate::requests::request::tenant_of;
 use crate::requests::spares::{counted_for, is_spare};
 use crate::write::ObjectKey;
@@ -131,10 +131,10 @@ impl RequestIndex {
                     present,
                 );
                 set_member(&mut self.cluster_keys.by_profile, profile_key(cluster), key, present);
-                if let Some(host) = Move::known_origin(cluster) {
+                if let Some(host) = Whereabouts::known(cluster).origin {
                     set_member(&mut self.links.leaving, host, key, present);
                 }
-                if let Some(host) = Move::known_destination(cluster) {
+                if let Some(host) = Whereabouts::known(cluster).destination {
                     set_member(&mut self.links.arriving, host, key, present);
                 }
                 self.dirty.purposes.extend(cluster.spec.purposes.iter().cloned());
@@ -215,8 +215,10 @@ impl RequestIndex {
         let has_limit =
             |cluster: &&Cluster| self.profile_of(cluster).is_some_and(|profile| profile.profile.max_clusters.is_some());
         // A move that ends early frees the place that it had on its new host.
-        let destination = change.old.and_then(Move::known_destination);
-        if destination.is_some() && destination != change.new.and_then(Move::known_destination) {
+        let destination = change.old.and_then(|cluster| Whereabouts::known(cluster).destination);
+        if destination.is_some()
+            && destination != change.new.and_then(|cluster| Whereabouts::known(cluster).destination)
+        {
             return true;
         }
         change.old.map(profile_key) != change.new.map(profile_key) && change.both().any(|cluster| has_limit(&cluster))

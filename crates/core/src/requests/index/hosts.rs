@@ -7,13 +7,13 @@ use allotment_api::hosts::{HostConfig, HostConfigSpec};
 use allotment_api::names::IDLE_SINCE;
 use allotment_api::reasons::{HostCondition, HostReason};
 use allotment_api::requests::{Cluster, ClusterRequest};
+use allotment_lifecycle::SleepPolicy;
 use allotment_machinery::quantity::Quantity;
 
 use super::{RequestIndex, set_member, tenant_key};
 use crate::metadata::annotation;
 use crate::requests::retention::recorded_end;
-use crate::sleep::Policy;
-use crate::sleep::visits::published_names;
+use crate::sleep::{policy_of_request, published_names};
 use crate::write::ObjectKey;
 
 /// A host is full once less than this percentage of a resource is free.
@@ -81,18 +81,18 @@ impl RequestIndex {
         self.request(&tenant_key(tenant)).filter(|request| request.metadata.uid.as_ref() == Some(&tenant.request_uid))
     }
 
-    pub fn sleep_policy(&self, cluster: &Cluster) -> Policy {
+    pub fn sleep_policy(&self, cluster: &Cluster) -> SleepPolicy {
         // Nobody has access to a deleted cluster, so its grace costs only storage.
         let is_deleted = !cluster.spec.tenants.is_empty() || cluster.metadata.deletion_timestamp.is_some();
         // After a restore, the retention takes the place of the grace.
         let is_unused = annotation(&cluster.metadata, IDLE_SINCE).is_some() || recorded_end(cluster).is_some();
         if is_deleted && is_unused {
-            return Policy { is_requested: true, ..Policy::default() };
+            return SleepPolicy { is_requested: true, ..SleepPolicy::default() };
         }
-        let Some(request) = self.request_of(cluster) else { return Policy::default() };
+        let Some(request) = self.request_of(cluster) else { return SleepPolicy::default() };
         let purposes = cluster.spec.purposes.iter().filter_map(|name| self.purposes.get(name));
         let purposes: Vec<_> = purposes.map(|purpose| &purpose.spec).collect();
-        Policy::of_request(request.metadata.namespace.as_deref(), request.spec.sleep.as_ref(), &purposes)
+        policy_of_request(request.metadata.namespace.as_deref(), request.spec.sleep.as_ref(), &purposes)
     }
 
     /// Returns the Cluster that has published a host name on a host. An exact name wins over a wildcard.

@@ -1,8 +1,8 @@
 //! The invariants of previews. Some are checked on every write, and the deadlines every second of a wait.
 
 use allotment_api::requests::Cluster;
-use allotment_core::sleep::{Phase, Record};
 use allotment_fields::Fields as _;
+use allotment_lifecycle::{Phase, Record};
 use allotment_machinery::json;
 use allotment_store::Event;
 use allotment_workloads::Kind;
@@ -85,12 +85,13 @@ impl Visits {
         if !self.settings_of(&request_uid).is_some_and(|settings| settings.flag("onVisit")) {
             return Ok(());
         }
-        let was_asleep = Record::of(before).expect("the record is intact").is_asleep();
+        let was_asleep = Record::of(before).expect("the record is intact").is_stopped();
         let record = Record::of(after).expect("the record is intact");
-        if was_asleep && !record.is_asleep() && self.must_sleep(&request_uid, now) {
+        if was_asleep && !record.is_stopped() && self.must_sleep(&request_uid, now) {
             return Err(format!("Cluster {key} wakes although its request asks for a sleep"));
         }
-        let stops_for_idleness = !was_asleep && record.is_asleep() && !record.is_requested && record.hold.is_none();
+        let stops_for_idleness =
+            !was_asleep && record.is_stopped() && !record.is_sleep_requested() && record.holder().is_none();
         match self.cluster(&tenant).visited_at {
             Some(visit) if stops_for_idleness && now < visit + IDLE_TIME => {
                 Err(format!("Cluster {key} stops for idleness {:#} after a visit", now.duration_since(visit)))
@@ -105,8 +106,9 @@ impl ClusterVisits {
     fn check_route(&mut self, site: &Site, started_at: Timestamp, now: Timestamp) -> Checked {
         // A new syncer cannot know whether its predecessor has missed a visit, so it must end the check.
         let recovered_at = self.moved_at.map_or(started_at, |moved_at| moved_at.max(started_at));
-        let may_listen = site.record.listening_since.is_some_and(|since| since >= recovered_at);
-        let must_serve = site.record.phase == Phase::Awake && site.is_published && !site.is_in_transfer && !may_listen;
+        let may_listen = site.record.listening_since().is_some_and(|since| since >= recovered_at);
+        let must_serve =
+            site.record.phase() == Phase::Awake && site.is_published && !site.is_in_transfer && !may_listen;
         if !must_serve || matches!(site.route, Route::Pods { .. }) {
             self.misrouted_since = None;
             return Ok(());
@@ -120,17 +122,17 @@ impl ClusterVisits {
 
     /// Checks that a preview without visitors falls asleep, and stays asleep.
     fn check_sleep(&mut self, site: &Site, started_at: Timestamp, now: Timestamp) -> Checked {
-        if !site.is_preview || site.is_in_transfer || site.has_unfinished_job || site.record.obstacle.is_some() {
+        if !site.is_preview || site.is_in_transfer || site.has_unfinished_job || site.record.pod_obstacle().is_some() {
             self.quiet_since = None;
             return Ok(());
         }
         let recovered_at = self.moved_at.map_or(started_at, |moved_at| moved_at.max(started_at));
         let since = (*self.quiet_since.get_or_insert(now)).max(recovered_at);
         if now > since + IDLE_TIME * 2 + SLEEP_SLACK && !site.sleeps_behind_listener() {
-            return Err(format!("has no visitors, but is {:?} with the route {:?}", site.record.phase, site.route));
+            return Err(format!("has no visitors, but is {:?} with the route {:?}", site.record.phase(), site.route));
         }
         // The idle time starts once the Pods run.
-        if site.record.phase == Phase::Waking {
+        if site.record.phase() == Phase::Waking {
             self.quiet_since = None;
         }
         Ok(())

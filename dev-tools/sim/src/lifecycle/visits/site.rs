@@ -1,10 +1,10 @@
 //! The state of a cluster's web site: its sleep, and where the ingress controller of its host sends a request.
 
 use allotment_api::hosts::URLS;
-use allotment_api::names::MOVE;
+use allotment_api::names::{MOVE, SLEEP};
 use allotment_api::requests::{Cluster, ClusterRequest};
-use allotment_core::sleep::{Phase, Record, active_at};
 use allotment_fields::Fields as _;
+use allotment_lifecycle::{Phase, Record};
 use allotment_workloads::{Kind, Object};
 use kube::ResourceExt as _;
 
@@ -63,11 +63,14 @@ impl Site {
         let record = Record::of(cluster).expect("the record is intact");
         let settings = model.lifecycle.as_ref()?.visits.settings_of(&request_uid)?;
 
-        let is_in_transfer = record.hold.is_some() || cluster.annotations().contains_key(MOVE);
-        let has_activity = record.active_at != active_at(cluster).expect("the time is intact")
-            || record.woken_at != settings.time("wokenAt")
-            || record.is_requested != settings.flag("requested");
-        let awaits_visit = record.phase == Phase::Asleep && record.is_listening() && !is_in_transfer && !has_activity;
+        let is_in_transfer = record.holder().is_some() || cluster.annotations().contains_key(MOVE);
+        // The check must not depend on the decision that it checks, so it reads what the sleep has seen by itself.
+        let sleep = cluster.annotations().get(SLEEP).map_or("{}", String::as_str);
+        let seen = allotment_machinery::json::parse(sleep.as_bytes()).expect("the record is intact");
+        let has_activity = seen.time("activeAt") != record.active_at()
+            || seen.time("wokenAt") != settings.time("wokenAt")
+            || record.is_sleep_requested() != settings.flag("requested");
+        let awaits_visit = record.phase() == Phase::Asleep && record.awaits_visit() && !is_in_transfer && !has_activity;
         let objects = &model.virtual_clusters;
         let has_unfinished_job = objects.all(&tenant, Kind::Job).any(|job| !job.is("Complete") && !job.is("Failed"));
         let has_service = objects.all(&tenant, Kind::Service).any(|service| service.name() == "web");
@@ -91,12 +94,12 @@ impl Site {
     /// Returns whether the Pods have stopped, and a request would reach the listener.
     pub(super) fn sleeps_behind_listener(&self) -> bool {
         let is_at_listener = matches!(self.route, Route::Listener { .. });
-        self.record.phase == Phase::Asleep && (is_at_listener || !self.is_published)
+        self.record.phase() == Phase::Asleep && (is_at_listener || !self.is_published)
     }
 
     /// Returns whether the cluster is awake, and its web server would answer a request.
     pub(super) fn is_serving(&self) -> bool {
-        self.record.phase == Phase::Awake && self.route == Route::Pods { is_running: true }
+        self.record.phase() == Phase::Awake && self.route == Route::Pods { is_running: true }
     }
 }
 

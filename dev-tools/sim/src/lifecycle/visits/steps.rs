@@ -145,7 +145,7 @@ impl Actors<'_> {
             self.platform.checker.report().violations.push(violation);
         }
         // Faults can delay the route to the listener, and the platform cannot see the requests of that time.
-        let is_hidden = site.record.is_listening() && !self.is_calm();
+        let is_hidden = site.record.listening_since().is_some() && !self.is_calm();
         if is_redirected || (answer == Answer::FromPods && !is_hidden) {
             self.with_history(|history| history.visits.cluster(&site.tenant).visited_at = Some(start));
         }
