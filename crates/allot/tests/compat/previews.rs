@@ -115,7 +115,10 @@ impl Previews {
         let host = wait_for(&self.admin, HOST, |host| condition(host, "Visits")["status"] == "True").await;
         let published: SocketAddr = host.text("status.visitAddress").parse().expect("an address");
         let rule = self.ingress_rule(name).await;
-        let request = format!("GET / HTTP/1.1\r\nHost: {}\r\nAccept: text/html\r\n\r\n", text(&rule["host"]));
+        let request = format!(
+            "GET / HTTP/1.1\r\nHost: {}\r\nAccept: text/html\r\nUser-Agent: Mozilla/5.0\r\n\r\n",
+            text(&rule["host"])
+        );
 
         // Only the host would use the published IP address. The platform listens on loopback.
         let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, published.port())).await?;

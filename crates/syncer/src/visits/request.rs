@@ -1,11 +1,13 @@
 //! Reads a visitor's request: the name that it asks for, the kind of its client, and the URL that the client sent.
 
 use http::Method;
-use http::header::{ACCEPT, HOST, UPGRADE};
+use http::header::{ACCEPT, HOST, UPGRADE, USER_AGENT};
 use http::request::Parts;
 
 /// The longest DNS name.
 const MAX_NAME_LENGTH: usize = 253;
+/// Says whether a browser loads a page, or a script makes the request.
+const FETCH_MODE: &str = "sec-fetch-mode";
 /// Traefik's `stripPrefix` and `stripPrefixRegex` each add the prefix that they remove.
 const FORWARDED_PREFIX: &str = "x-forwarded-prefix";
 /// Traefik's `replacePath` and `replacePathRegex` each add the path that they replace.
@@ -35,7 +37,21 @@ pub(super) fn client(request: &Parts) -> Client {
     let is_read = request.method == Method::GET || request.method == Method::HEAD;
     let mut accepted = request.headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok());
     let accepts_html = accepted.any(|types| types.to_ascii_lowercase().contains("text/html"));
-    if is_read && accepts_html && !request.headers.contains_key(UPGRADE) { Client::Browser } else { Client::Other }
+    if !is_read || !accepts_html || request.headers.contains_key(UPGRADE) {
+        return Client::Other;
+    }
+
+    if loads_page(request) { Client::Browser } else { Client::Other }
+}
+
+/// Programs accept HTML too, as Java's `HttpURLConnection` does by default.
+fn loads_page(request: &Parts) -> bool {
+    if let Some(mode) = request.headers.get(FETCH_MODE) {
+        return mode == "navigate";
+    }
+
+    // Browsers send that header only over HTTPS and to localhost.
+    request.headers.get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla/"))
 }
 
 /// Returns the path that the client sent, before a middleware of its route changed it. It starts with a slash.
@@ -123,14 +139,18 @@ mod tests {
     #[test]
     fn only_a_page_load_counts_as_a_browser() {
         let html = ("accept", "text/html,application/xhtml+xml,*/*;q=0.8");
-        let cases: [(&str, Headers<'_>, Client); 7] = [
-            ("GET", &[html], Client::Browser),
-            ("HEAD", &[("accept", "image/png"), ("accept", "Text/HTML")], Client::Browser),
-            ("GET", &[("accept", "*/*")], Client::Other),
+        let browser = ("user-agent", "Mozilla/5.0 (X11; Linux x86_64)");
+        let cases: [(&str, Headers<'_>, Client); 10] = [
+            ("GET", &[html, browser], Client::Browser),
+            ("GET", &[html, (FETCH_MODE, "navigate")], Client::Browser),
+            ("HEAD", &[("accept", "image/png"), ("accept", "Text/HTML"), browser], Client::Browser),
+            ("GET", &[html, ("user-agent", "Java/17.0.13")], Client::Other),
+            ("GET", &[html, browser, (FETCH_MODE, "cors")], Client::Other),
+            ("GET", &[("accept", "*/*"), browser], Client::Other),
             ("GET", &[], Client::Other),
-            ("POST", &[html], Client::Other),
-            ("OPTIONS", &[html], Client::Other),
-            ("GET", &[html, ("upgrade", "websocket")], Client::Other),
+            ("POST", &[html, browser], Client::Other),
+            ("OPTIONS", &[html, browser], Client::Other),
+            ("GET", &[html, browser, ("upgrade", "websocket")], Client::Other),
         ];
         for (method, headers, expected) in cases {
             assert_eq!(client(&request(method, "/", headers)), expected, "{method} {headers:?}");

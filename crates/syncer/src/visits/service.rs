@@ -22,8 +22,10 @@ use super::response::{Notice, render_automatic, render_notice, render_redirect};
 use super::slots::{Slot, Slots};
 use crate::replica::VirtualClusters;
 
-/// The longest time before a response. Many proxies give up after 60 seconds.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(55);
+/// The longest time before a response. By default, Envoy gives up after 15 seconds.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(14);
+/// The time for which a request's body is read. Most other proxies give up after 60 seconds.
+const BODY_TIMEOUT: Duration = Duration::from_secs(55);
 /// The time for which a request waits for the cache before its cluster is known. It has no slot until then.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time for which a program waits before it hears of a failure. CI often visits right after it has deployed the
@@ -56,7 +58,7 @@ impl VisitService {
         VisitService { replica, host: Arc::from(host), slots: Slots::default(), recorder: Recorder::default() }
     }
 
-    /// Records a visit and returns its response, which can take up to 55 seconds.
+    /// Records a visit and returns its response, which can take up to 14 seconds.
     pub async fn visit(&self, request: &Parts) -> Response<String> {
         let mut slot = None;
         self.respond(request, &mut slot).await
@@ -74,8 +76,12 @@ impl VisitService {
         if let Some(response) = render_automatic(&original_path(request)) {
             return response;
         }
+
+        let mut is_recorded = false;
         loop {
-            let step = self.record_and_decide(&key, client, arrived.elapsed());
+            let observation = self.observe_and_record(&key);
+            is_recorded |= observation.as_ref().is_some_and(|it| it.unreported.is_none());
+            let step = observation.map_or(Step::Wait, |it| decide_step(&it, client, arrived.elapsed()));
             if let Step::Show(notice) = step {
                 return render_notice(notice, client);
             }
@@ -83,8 +89,16 @@ impl VisitService {
                 *slot = self.admit(request, &key);
             }
             let now = Instant::now();
-            if slot.is_none() || now >= deadline {
+            if slot.is_none() {
                 return render_notice(Notice::NotReady, client);
+            }
+            // The cluster is on its way, so the client goes on waiting with its next request.
+            if now >= deadline {
+                return if is_recorded {
+                    render_redirect(&location(request))
+                } else {
+                    render_notice(Notice::NotReady, client)
+                };
             }
             if let Step::RedirectAfter(delay) = step {
                 sleep_until(deadline.min(now + delay)).await;
@@ -107,12 +121,13 @@ impl VisitService {
         Err(Notice::NotReady)
     }
 
-    fn record_and_decide(&self, key: &ObjectKey, client: Client, waited: Duration) -> Step {
-        let Ok(observation) = observe_cluster(&self.replica, key) else { return Step::Wait };
+    /// Returns `None` while the cache is incomplete.
+    fn observe_and_record(&self, key: &ObjectKey) -> Option<Observation> {
+        let observation = observe_cluster(&self.replica, key).ok()?;
         if observation.unreported.is_some() {
             self.recorder.record(&self.replica, key);
         }
-        decide_step(&observation, client, waited)
+        Some(observation)
     }
 
     /// Takes a slot for a request that must wait, and protects its connection from eviction.
@@ -165,7 +180,7 @@ async fn discard(mut body: impl Body<Data = Bytes> + Unpin) {
         }
     };
     // The response is sent in any case, and may still arrive.
-    let _ = timeout(WAIT_TIMEOUT, read).await;
+    let _ = timeout(BODY_TIMEOUT, read).await;
 }
 
 #[cfg(test)]
@@ -213,6 +228,6 @@ mod tests {
             assert_eq!(chunks.count().await, unread, "{sent} MiB");
         }
         let stalled = StreamBody::new(stream::pending::<Chunk>());
-        assert!(timeout(WAIT_TIMEOUT * 2, discard(stalled)).await.is_ok());
+        assert!(timeout(BODY_TIMEOUT * 2, discard(stalled)).await.is_ok());
     }
 }

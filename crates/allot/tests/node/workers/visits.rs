@@ -18,7 +18,8 @@ const REQUESTS: usize = 25;
 const BODY_SIZE: usize = 100_000;
 const CURL: &str = "curl --silent --show-error --max-time 180";
 const VISIT: &str = "curl --silent --show-error --max-time 180 --location --fail-with-body";
-const AS_BROWSER: &str = "curl --silent --show-error --max-time 30 --include --header 'Accept: text/html'";
+const AS_BROWSER: &str =
+    "curl --silent --show-error --max-time 30 --include --header 'Accept: text/html' --user-agent Mozilla/5.0";
 /// The port at which Chromium lists its tabs.
 const DEBUGGING_PORT: u16 = 9222;
 

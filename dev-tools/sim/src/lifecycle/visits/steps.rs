@@ -134,7 +134,8 @@ impl Actors<'_> {
             Route::Pods { is_running: true } => Answer::FromPods,
             Route::Listener { host_name } => {
                 let accepted = if visitor == Visitor::Program { "*/*" } else { "text/html" };
-                let request = Request::get("/").header(HOST, host_name.as_str()).header(ACCEPT, accepted).body(());
+                let request = Request::get("/").header(HOST, host_name.as_str()).header(ACCEPT, accepted);
+                let request = request.header("user-agent", "Mozilla/5.0").body(());
                 let (head, ()) = request.expect("the host name is valid").into_parts();
                 self.platform.visit(site.host, &head).await.map_or(Answer::BadGateway, Answer::FromListener)
             }

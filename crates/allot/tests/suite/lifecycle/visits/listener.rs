@@ -25,7 +25,7 @@ pub(super) struct Listener {
 
 #[derive(Clone, Copy)]
 pub(super) enum Visitor {
-    /// A GET that accepts HTML.
+    /// A GET that loads a page.
     Browser,
     /// A GET that accepts anything.
     Program,
@@ -83,7 +83,7 @@ impl Listener {
     async fn send(&self, name: &str, visitor: Visitor, target: &str) -> io::Result<Response> {
         let rest = format!("{target} HTTP/1.1\r\nHost: {name}\r\n");
         let request = match visitor {
-            Visitor::Browser => format!("GET {rest}Accept: text/html\r\n\r\n"),
+            Visitor::Browser => format!("GET {rest}Accept: text/html\r\nSec-Fetch-Mode: navigate\r\n\r\n"),
             Visitor::Program => format!("GET {rest}Accept: */*\r\n\r\n"),
             Visitor::Form => format!("POST {rest}Accept: */*\r\nContent-Length: 6\r\n\r\nitem=1"),
         };
