@@ -3,6 +3,7 @@
 use allotment_api::requests::MoveTarget;
 use jiff::{SignedDuration, Timestamp};
 
+use crate::decide::READINESS_TIMEOUT;
 use crate::intent::SleepPolicy;
 use crate::obstacle::Obstacle;
 use crate::state::{Cargo, Hold, Holder, MoveOutcome, NextMove, Pods, Power, Record, Sleep, State, Stop, Transfer};
@@ -128,6 +129,11 @@ impl Record {
             Pods::Free(Power::Waking(wake)) => Some(wake.since),
             _ => None,
         }
+    }
+
+    /// Returns whether a Pod that runs to completion must wait for the Pods that ran before the sleep or the hold.
+    pub fn holds_back_jobs(&self, now: Timestamp) -> bool {
+        self.waking_since().is_some_and(|since| now.duration_since(since).unsigned_abs() < READINESS_TIMEOUT)
     }
 
     /// Says why the cluster stays awake, why its Pods do not stop or start, or why no visit would wake it.

@@ -2,14 +2,12 @@
 
 use std::time::Duration;
 
-use super::Decision;
+use super::{Decision, READINESS_TIMEOUT};
 use crate::facts::{HostHealth, Need, Question, Search};
 use crate::obstacle::Obstacle;
 use crate::state::{Power, Wake};
 use crate::visits::{DEPENDENCY_TIMEOUT, WakeStep, decide_wake_step};
 
-/// The time after which a cluster is awake, even if some of its Pods do not become ready.
-const READINESS_TIMEOUT: Duration = Duration::from_secs(60);
 /// The age of a wake after which it no longer waits for the host's EndpointSlices, or for the copies of its routes.
 const HOST_TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval at which a wake checks its timeouts. The syncer reports each change of a Pod.

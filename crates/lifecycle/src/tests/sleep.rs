@@ -137,6 +137,18 @@ fn job_wakes_a_sleeping_preview() {
 }
 
 #[test]
+fn wake_holds_back_jobs_for_a_limited_time() {
+    let mut world = sleeping(world::idle());
+    world.record_activity(300);
+    world.now = at(300);
+
+    world.step();
+
+    assert!(world.record.holds_back_jobs(at(359)));
+    assert!(!world.record.holds_back_jobs(at(360)));
+}
+
+#[test]
 fn only_a_cluster_that_slept_before_a_hold_sleeps_after_it() {
     let after_snapshot = |mut world: World, activity: Option<i64>, stopped| {
         world.intent.snapshots.push(world::snapshot());

@@ -103,6 +103,10 @@ impl Scope<'_> {
         if let Some(delay) = self.dns_delay(source, pod).await? {
             return Ok(Next::After(delay));
         }
+        if let Some(delay) = self.wake_delay(pod).await? {
+            return Ok(Next::After(delay));
+        }
+
         let message = match self.with_backoff(source, pod, self.try_start(pod, references)).await {
             Ok(None) => return Ok(Next::After(REJECTION_RETRY_INTERVAL)),
             Ok(Some(obstacle)) => obstacle,

@@ -13,12 +13,14 @@ use allotment_workloads::{Kind, Object, is_finished};
 use super::{Result, Scope, Work};
 use crate::names::{SOURCE_UID, Source};
 use crate::replica::webhook_pods;
-use crate::translate::dns;
 use crate::translate::stop::{Mark, is_stopped, runs_to_completion, stop_pod};
+use crate::translate::{dns, restarts};
 use crate::views::Pod;
 
 /// The time for which changes of Pods are collected before the provider reconciles all of them.
 const REPORT_DELAY: Duration = Duration::from_millis(50);
+/// The interval at which a Job's Pod checks the servers of a waking cluster.
+const SERVERS_INTERVAL: Duration = Duration::from_millis(250);
 
 impl Scope<'_> {
     /// Returns `None` if the record is unknown or damaged. The syncer then begins no stop, and resumes no Pod.
@@ -119,6 +121,22 @@ impl Scope<'_> {
         }
         self.rewrite(Kind::Pod, pod, |pod| Mark::Restarting.set(pod)).await?;
         Ok(Next::Change)
+    }
+
+    /// Delays a Pod that runs to completion until a waking cluster has its servers back, as a migration needs its database.
+    pub(super) async fn wake_delay(&self, pod: &Object) -> Result<Option<Duration>> {
+        if !runs_to_completion(pod) || !self.sleep().is_some_and(|record| record.holds_back_jobs(self.now())) {
+            return Ok(None);
+        }
+
+        // A Pod that has never run may itself be waiting for the Job.
+        let is_returning = |other: &Object| {
+            let is_server = !runs_to_completion(other) && !other.is_terminating() && !is_finished(other);
+            (is_server && !other.is("Ready") && restarts::has_run_before(other)).then(String::new)
+        };
+        let sources = &self.syncer.leader.replica.sources;
+        let returning = sources.find_map(&self.cluster.tenant, Kind::Pod, is_returning).await;
+        Ok(returning.map_err(ReconcileError::other)?.map(|_| SERVERS_INTERVAL))
     }
 
     /// Restarts a Pod in place if it has started before a restore, because the original platform may have stopped it

@@ -17,6 +17,7 @@ async fn only_jobs_and_writes_that_need_a_webhook_wake_a_preview() {
     let listener = Listener::of(&fixture, "lab").await;
     fixture.member("jane", "--team shop");
     check_job(&fixture, &host).await;
+    check_slow_server(&fixture, &host, &listener).await;
     check_webhook(&fixture, &host).await;
     check_stateful_set(&fixture, &host, &listener).await;
 }
@@ -28,6 +29,24 @@ async fn check_job(fixture: &Fixture, host: &Host) {
     until("the Job runs", async || host.count_starts("migration").await == 1).await;
     preview.wait_for_routes(host, Backend::Pods).await;
     until("the application runs", async || host.count_starts("migrated:1").await == 1).await;
+}
+
+/// Neither a Job nor a visitor gets ahead of a server that is slow to start.
+async fn check_slow_server(fixture: &Fixture, host: &Host, listener: &Listener) {
+    let preview = Preview::awake(fixture, host, "slow").await;
+    preview.idle_until(fixture, "Idle").await;
+    let paused = host.pause().await;
+
+    let job = manifest("batch/v1", "Job", "hook", json!({"template": {"spec": pod_spec("hook", "Never")}}));
+    preview.user.can(Verb::Create, &job).await;
+    preview.wait_for_reason("Waking").await;
+    // The redirect comes before a proxy's timeout, and gives the Job's Pod ample time to reach the host.
+    assert_eq!(listener.visit(&preview.host_name, Visitor::Program, "/").await.status, 307);
+    let copies = Value::from(preview.copies(host, "v1", "Pod").await).to_string();
+    assert!(copies.contains(r#""image":"slow:1""#) && !copies.contains(r#""image":"hook""#), "{copies}");
+
+    drop(paused);
+    until("the Job runs", async || host.count_starts("hook").await == 1).await;
 }
 
 async fn check_webhook(fixture: &Fixture, host: &Host) {
