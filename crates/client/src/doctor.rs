@@ -134,7 +134,8 @@ async fn check_kept_volumes(platform: &PlatformClient) -> Vec<Finding> {
     let kept = |host: HostConfig| {
         let mut conditions = host.status.iter().flat_map(|status| &status.conditions);
         let kept = conditions.find(|it| it.type_ == HostCondition::VolumesKept.as_str())?;
-        let fix = "copy the data on the host before the deadline, or delete these objects there to free the space";
+        let fix = "to return a cluster to newer data, drain its host to this one without --with-volumes; otherwise copy \
+                   the data before its deadline, or delete these objects on the host to free the space";
         Some(Status::Warning.of("kept data", format!("{}: {}", host.name_any(), kept.message)).with_fix(fix))
     };
     listing::all::<HostConfig>(platform, None).await.unwrap_or_default().into_iter().filter_map(kept).collect()
