@@ -23,6 +23,7 @@ pub use self::id_token::{IdToken, size_problem};
 pub use self::issuer::{Challenge, Issuer, IssuerError, IssuerOptions, Revocation, Tokens, read_flag_file};
 pub(crate) use self::server::call;
 pub use self::server::login_command;
+pub(crate) use self::tokens::SIGN_IN_REPORT_TIMEOUT;
 
 const STATE: &str = "login.json";
 const KUBECONFIG: &str = "kubeconfig";

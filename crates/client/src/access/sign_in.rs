@@ -14,14 +14,12 @@ use kube::api::PostParams;
 
 use crate::calls::errors;
 use crate::connection::PlatformClient;
-use crate::login::{Login, SignIn};
+use crate::login::{Login, SIGN_IN_REPORT_TIMEOUT, SignIn};
 use crate::teams::team_list;
 
 /// An API server needs a moment to see the roles of a new login.
 const ATTEMPTS: usize = 40;
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
-/// An outage of the controllers must not hold up commands that need only an external API server.
-pub(crate) const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Signs in, and returns the login and its namespace, which defaults to that of the user's team.
 pub async fn run(sign_in: SignIn, namespace: Option<String>) -> anyhow::Result<(Login, String)> {
@@ -82,7 +80,7 @@ pub async fn report_groups(platform: &PlatformClient) -> anyhow::Result<()> {
 
     let listener = platform.for_server(&info.server)?;
     let report = listener.request_text(http::Request::get(ACCESS_PATH).body(Vec::new())?);
-    tokio::time::timeout(REPORT_TIMEOUT, report).await.context("the platform does not answer")??;
+    tokio::time::timeout(SIGN_IN_REPORT_TIMEOUT, report).await.context("the platform does not answer")??;
     Ok(())
 }
 

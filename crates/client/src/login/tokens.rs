@@ -1,6 +1,7 @@
 //! Renews and caches the tokens of a login: that of the platform API, and the personal ones of clusters.
 
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use allotment_api::tenancy::login::{
     ACCESS_PATH, AccessName, ClusterToken, LoginIssuer, PersonalAccess, RENEW_PATH, REVOKE_PATH, Token,
@@ -17,7 +18,6 @@ use serde_json::{Value, json};
 
 use super::server::{Refused, call};
 use super::{Issuer, IssuerError, IssuerOptions, Login, Revocation, Source, read, size_problem, write};
-use crate::access::sign_in;
 
 /// The delay after a renewal that failed while the token was valid, so that an outage slows down few commands.
 const RETRY_DELAY: SignedDuration = SignedDuration::from_secs(30);
@@ -26,6 +26,8 @@ const RETRY_DELAY: SignedDuration = SignedDuration::from_secs(30);
 const CLUSTER_TOKEN_REUSE: i32 = 2;
 /// The percentage of its lifetime for which a token of the platform API is reused.
 const PLATFORM_TOKEN_REUSE: i32 = 66;
+/// An outage of the controllers must not hold up commands that need only an external API server.
+pub(crate) const SIGN_IN_REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Cached {
@@ -156,7 +158,7 @@ impl Login {
             return Ok(());
         }
         let report = call::<Vec<PersonalAccess>>(&self.state.server, ACCESS_PATH, Some(&token.token), None);
-        match tokio::time::timeout(sign_in::REPORT_TIMEOUT, report).await {
+        match tokio::time::timeout(SIGN_IN_REPORT_TIMEOUT, report).await {
             Ok(Err(error)) if error.is::<Refused>() => Err(error),
             _ => Ok(()),
         }
