@@ -1,4 +1,4 @@
-//! What a decision knows about the cluster and its hosts.
+//! The observations of the cluster and its hosts on which a decision depends.
 //!
 //! Most facts cost a read of the store or of a host, and a sleeping cluster must cost none. So a decision starts without
 //! facts, and stops with a [`Need`] at the first one that it lacks. Its caller observes that fact, and decides again.
@@ -176,7 +176,7 @@ pub struct Backends {
     pub cause: Option<String>,
 }
 
-/// Who runs the cluster's Pods on its host.
+/// The party that runs the cluster's Pods on its host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Custody {
     Nobody,
@@ -186,7 +186,7 @@ pub enum Custody {
     Taken,
 }
 
-/// What the hosts have of a cluster after a takeover. The texts are names of hosts.
+/// The result of searching the hosts for a cluster after a takeover. The texts are names of hosts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OtherHosts {
     /// No other host runs its Pods.

@@ -1,4 +1,4 @@
-//! What users have asked of a cluster, and which request wins.
+//! The requests of users for a cluster, and their order of precedence.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ pub struct Intent {
     pub requested_move: RequestedMove,
     pub drain: Drain,
     /// Whether the Cluster is being deleted, so that it moves nowhere.
-    pub is_going: bool,
+    pub is_terminating: bool,
 }
 
 /// The sleep settings of a cluster's request and Purposes.
@@ -86,7 +86,7 @@ pub(crate) struct Contender {
 impl Intent {
     /// Returns the move to carry out.
     pub(crate) fn move_order(&self, record: &Record) -> Option<MoveOrder> {
-        if self.is_going {
+        if self.is_terminating {
             return None;
         }
         let request = self.pending_target(record).cloned().map(MoveOrder::Request);

@@ -40,7 +40,7 @@ pub enum Effect {
     MarkPodsUnknown,
 }
 
-/// Whether the syncer of the Cluster's host may have it.
+/// The permission of the host's syncer to have the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Handover {
     Now,

@@ -11,7 +11,7 @@ use crate::state::{Cargo, Hold, Holder, MoveOutcome, NextMove, Pods, Power, Reco
 /// The time in which the Pods of a hold must stop. One Pod on a broken node must not keep the others stopped.
 const STOP_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
 
-/// How far a cluster's Pods have followed a sleep or a hold.
+/// The progress of a cluster's Pods in a sleep or a hold.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Phase {
     #[default]
@@ -63,6 +63,19 @@ pub enum MoveStatus<'a> {
     Transferring { to: &'a str, is_requested: bool, has_stopped: bool, progress: Option<&'a str> },
     /// The Cluster names its new host, and the old one lets go of it.
     Leaving { from: &'a str, is_requested: bool, has_volumes: bool, obstacle: Option<&'a str> },
+}
+
+impl PodOrders {
+    /// Returns whether every Pod must be reconciled to get from `previous` to these orders.
+    pub fn concern_all_pods(&self, previous: &PodOrders) -> bool {
+        // One reconcile can pass through a stop or a wake, if no Pod delays it.
+        let is_underway = matches!(self.phase, Phase::Stopping | Phase::Waking);
+        self != previous && (is_underway || self.stops_pods() != previous.stops_pods())
+    }
+
+    fn stops_pods(&self) -> bool {
+        matches!(self.phase, Phase::Stopping | Phase::Asleep)
+    }
 }
 
 impl StoppedPods {

@@ -34,7 +34,7 @@ pub(crate) enum State {
     Leaving(Departure),
 }
 
-/// Whether the Pods of a cluster run, and where its routes lead.
+/// The state of a cluster's Pods and routes while no operation holds it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Power {
     Awake {
@@ -105,14 +105,14 @@ pub(crate) struct Hold {
     pub(crate) resume: Resume,
 }
 
-/// How far the Pods of a hold are.
+/// The progress of a hold's Pods.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Stop {
     Underway { obstacle: Option<String> },
     Complete,
 }
 
-/// What follows a hold.
+/// The state that a hold has interrupted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Resume {
     /// The Pods start again, so they keep their room in the quotas.
@@ -172,7 +172,7 @@ pub(crate) struct Departure {
     pub(crate) obstacle: Option<String>,
 }
 
-/// What a cluster takes to its new host.
+/// The data that a cluster takes to its new host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Cargo {
     /// The verified copies of its volumes. The hold lasts, so that no Pod writes to a volume after its copy.
@@ -197,7 +197,7 @@ pub enum MoveOutcome {
     Failed(String),
 }
 
-/// What the Pods of a cluster follow in any state.
+/// The part of any state that decides whether the Pods run.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Pods<'a> {
     Free(&'a Power),

@@ -1,4 +1,4 @@
-//! When the routes of a waking cluster return to its Pods, and what a visitor gets until then (docs/adr/visits.md).
+//! The return of a waking cluster's routes to its Pods, and the answer to a visitor until then (docs/adr/visits.md).
 
 use std::time::Duration;
 

@@ -12,7 +12,7 @@ use crate::obstacle::Obstacle;
 use crate::plan::{Effect, Handover};
 use crate::state::{Cargo, Departure, MoveOutcome, State};
 
-/// How far a departure has come in one decision.
+/// The progress of a departure in one decision.
 enum Progress {
     Complete,
     Underway,
@@ -85,7 +85,7 @@ impl Decision<'_> {
     fn arrive(&mut self, cargo: &Cargo) -> Result<(), Need> {
         match cargo {
             Cargo::Volumes { hold, .. } => self.release(hold, None),
-            Cargo::Nothing { power } => self.follow_requests(power, None),
+            Cargo::Nothing { power } => self.serve_requests(power, None),
         }
     }
 }

@@ -98,7 +98,7 @@ impl Decision<'_> {
         if !self.intent.sleep.wakes_on_visit() || !self.facts.ask(Question::HasUrls)? {
             return Ok(false);
         }
-        Ok(self.find_deafness()?.is_none())
+        Ok(self.find_listener_obstacle()?.is_none())
     }
 
     fn new_hold(&mut self, power: &Power) -> Result<Hold, Need> {
@@ -135,7 +135,7 @@ impl Decision<'_> {
         if hold.keeps_room() {
             self.restart_idle_time();
         }
-        self.follow_requests(&hold.release(self.now), next_move)
+        self.serve_requests(&hold.release(self.now), next_move)
     }
 
     pub(super) fn notify(&mut self, snapshot: &SnapshotId) {

@@ -16,7 +16,8 @@ impl Decision<'_> {
         until: Timestamp,
         seen: Activity,
     ) -> Result<Power, Need> {
-        if let Some(obstacle) = self.find_lasting_obstacle(power, Some(since), true)? {
+        let is_check = true;
+        if let Some(obstacle) = self.find_lasting_obstacle(power, Some(since), is_check)? {
             return self.keep_awake(power, obstacle);
         }
 
@@ -111,7 +112,7 @@ impl Decision<'_> {
     }
 
     /// Says why the listener cannot stand in for the cluster's routes.
-    pub(super) fn find_deafness(&self) -> Result<Option<Obstacle>, Need> {
+    pub(super) fn find_listener_obstacle(&self) -> Result<Option<Obstacle>, Need> {
         let cause = self.facts.find_first(&[Search::RouteObstacle, Search::ListenerObstacle])?;
         Ok(cause.map(Obstacle::Unheard))
     }

@@ -81,7 +81,7 @@ impl Decision<'_> {
         if self.has_transition() {
             return Ok(());
         }
-        self.follow_requests(power, next_move.cloned())
+        self.serve_requests(power, next_move.cloned())
     }
 
     fn snapshot(&mut self, snapshot: &SnapshotId, hold: &Hold, next_move: Option<&NextMove>) -> Result<(), Need> {
@@ -104,7 +104,7 @@ impl Decision<'_> {
     }
 
     /// Gives a cluster that no operation holds to the next one, or else lets it follow its sleep settings.
-    fn follow_requests(&mut self, power: &Power, next_move: Option<NextMove>) -> Result<(), Need> {
+    fn serve_requests(&mut self, power: &Power, next_move: Option<NextMove>) -> Result<(), Need> {
         self.plan.next.state = match self.begin_hold(power, next_move.as_ref())? {
             Some(state) => state,
             None => State::Serving { power: self.decide_power(power)?, next_move },

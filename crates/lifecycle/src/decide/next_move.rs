@@ -25,7 +25,7 @@ enum Start {
     Wait(String),
     /// The move starts as soon as the hosts have passed their trials.
     Prepare(String),
-    Refuse(Obstacle),
+    Reject(Obstacle),
 }
 
 impl Decision<'_> {
@@ -67,7 +67,7 @@ impl Decision<'_> {
         let start = self.check_move(&order)?;
 
         // The tenant can still move a cluster that the drain cannot move.
-        if let (MoveOrder::Drain(_), Start::Refuse(_), Some(target)) = (&order, &start, intent.pending_target(record)) {
+        if let (MoveOrder::Drain(_), Start::Reject(_), Some(target)) = (&order, &start, intent.pending_target(record)) {
             let order = MoveOrder::Request(target.clone());
             let start = self.check_move(&order)?;
             self.start_move(&order, start);
@@ -94,18 +94,18 @@ impl Decision<'_> {
             }
             // A waiting request would hide the drain's obstacle from the administrator.
             Start::Wait(cause) if order.is_requested() && self.intent.drain().is_some() => {
-                self.refuse_move(order, Obstacle::DrainFirst(cause));
+                self.reject_move(order, Obstacle::DrainFirst(cause));
             }
             Start::Wait(cause) | Start::Prepare(cause) => {
                 self.recheck_after(WAIT_INTERVAL);
                 self.set_next_move(Some(NextMove::Waiting(cause)));
             }
-            Start::Refuse(obstacle) => self.refuse_move(order, obstacle),
+            Start::Reject(obstacle) => self.reject_move(order, obstacle),
         }
     }
 
     /// Records why a move has stopped no Pod. A drain tries again, and a request does not.
-    pub(super) fn refuse_move(&mut self, order: &MoveOrder, obstacle: Obstacle) {
+    pub(super) fn reject_move(&mut self, order: &MoveOrder, obstacle: Obstacle) {
         let cause = self.report(obstacle);
         self.recheck_after(RECHECK_INTERVAL);
 
@@ -145,12 +145,21 @@ impl Decision<'_> {
             return Ok(obstacle);
         }
 
-        let host = match self.facts.select_host(drain.to.as_deref())? {
-            Ok(host) => host,
-            Err(cause) => return Ok(Start::Refuse(Obstacle::Move(cause))),
+        let to = match self.facts.preview_host(drain.to.as_deref())? {
+            Ok(host) => host.profile,
+            Err(cause) => return Ok(Start::Reject(Obstacle::Move(cause))),
         };
-        let accept = Task::AcceptVolumes { to: host.profile.clone(), drain: drain.clone() };
-        Ok(self.check(accept)?.unwrap_or(Start::Leave(host)))
+        if let Some(obstacle) = self.check(Task::AcceptVolumes { to: to.clone(), drain: drain.clone() })? {
+            return Ok(obstacle);
+        }
+
+        let host = self.confirm_host(drain.to.as_deref(), &to)?;
+        Ok(host.map_or_else(|| describe_lost_place(&to), Start::Leave))
+    }
+
+    /// Repeats the selection, which another cluster can have changed during the checks. Other moves wait from here on.
+    fn confirm_host(&self, named: Option<&str>, checked: &str) -> Result<Option<ClusterProviderRef>, Need> {
+        Ok(self.facts.select_host(named)?.ok().filter(|host| host.profile == checked))
     }
 
     /// The old host must stop the Pods and keep the volumes, even if the cluster may go on without them.
@@ -158,7 +167,7 @@ impl Decision<'_> {
         let host = &self.intent.host;
         let health = self.facts.health_of(host)?;
         if matches!(health, HostHealth::Lost | HostHealth::Down) {
-            return Ok(Some(Start::Refuse(Obstacle::OldHostDown(host.clone()))));
+            return Ok(Some(Start::Reject(Obstacle::OldHostDown(host.clone()))));
         }
 
         if let Some(request) = self.intent.snapshots.first() {
@@ -167,7 +176,7 @@ impl Decision<'_> {
         if health == HostHealth::Connecting {
             return Ok(Some(Start::Wait(format!("host {host} is being checked"))));
         }
-        Ok(self.facts.find(Search::Loss)?.map(|loss| Start::Refuse(Obstacle::Loss(loss))))
+        Ok(self.facts.find(Search::Loss)?.map(|loss| Start::Reject(Obstacle::Loss(loss))))
     }
 
     /// Checks everything that can be known before the Pods stop.
@@ -184,13 +193,13 @@ impl Decision<'_> {
 
         let to = match self.facts.preview_host(order.host())? {
             Ok(host) => host.profile,
-            Err(cause) => return Ok(Start::Refuse(Obstacle::Move(cause))),
+            Err(cause) => return Ok(Start::Reject(Obstacle::Move(cause))),
         };
         if let Some(obstacle) = self.check(Task::CheckTransfer { to: to.clone() })? {
             return Ok(obstacle);
         }
         if let Some(obstacle) = self.find_work_in_move(order)? {
-            return Ok(Start::Refuse(obstacle));
+            return Ok(Start::Reject(obstacle));
         }
 
         match self.check(Task::Trial { to: to.clone(), order: order.clone() })? {
@@ -200,18 +209,16 @@ impl Decision<'_> {
         }
     }
 
-    /// Repeats the selection, which another cluster can have changed during the checks.
     fn take_place(&self, to: String, order: &MoveOrder) -> Result<Start, Need> {
         // A cluster that waits for its team's turn must not take one of the drain's slots.
         if !order.is_requested() && self.facts.outcome(Task::TakeTurn)? != Outcome::Done {
             return Ok(Start::Wait(BUSY.to_owned()));
         }
 
-        let selected = self.facts.select_host(order.host())?;
-        if selected.is_ok_and(|host| host.profile == to) {
-            return Ok(Start::Reserve(to));
+        if self.confirm_host(order.host(), &to)?.is_none() {
+            return Ok(describe_lost_place(&to));
         }
-        Ok(Start::Prepare(format!("another cluster has taken the place on host {to}")))
+        Ok(Start::Reserve(to))
     }
 
     /// Names the work that the move's hold would make fail. A snapshot's hold has its own check.
@@ -228,11 +235,15 @@ impl Decision<'_> {
         Ok(match self.facts.outcome(task)? {
             Outcome::Done => None,
             Outcome::Running(cause) | Outcome::Stalled(cause) => Some(Start::Wait(cause)),
-            Outcome::Failed(cause) => Some(Start::Refuse(Obstacle::Move(cause))),
+            Outcome::Failed(cause) => Some(Start::Reject(Obstacle::Move(cause))),
         })
     }
 }
 
 pub(super) fn describe_wait(holder: &Holder) -> String {
     format!("waiting until {holder} has copied the volumes")
+}
+
+fn describe_lost_place(host: &str) -> Start {
+    Start::Prepare(format!("another cluster has changed the choice of host {host}"))
 }

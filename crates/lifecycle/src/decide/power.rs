@@ -65,14 +65,14 @@ impl Decision<'_> {
         // These obstacles last, so the condition names them without waiting for an idle time.
         let policy = &self.intent.sleep;
         let will_listen = policy.on_visit && policy.idle_time.is_some();
-        let kept_by = if will_listen { self.find_deafness()? } else { None };
+        let kept_by = if will_listen { self.find_listener_obstacle()? } else { None };
         self.wake(power, kept_by)
     }
 
     /// Stops the Pods for a sleep that someone has asked for, or that goes on.
     fn sleep(&mut self, power: &Power, sleep: Sleep) -> Result<Power, Need> {
         if power.sleep().is_none()
-            && let Some(obstacle) = self.find_refusal()?
+            && let Some(obstacle) = self.find_rejection()?
         {
             self.recheck_after(RECHECK_INTERVAL);
             return self.wake(power, Some(obstacle));
@@ -80,7 +80,7 @@ impl Decision<'_> {
         self.stop(power, sleep, None)
     }
 
-    fn find_refusal(&self) -> Result<Option<Obstacle>, Need> {
+    fn find_rejection(&self) -> Result<Option<Obstacle>, Need> {
         let policy = &self.intent.sleep;
         // A deleted cluster stops all the Pods that it can.
         if !policy.has_request {

@@ -191,7 +191,7 @@ impl Decision<'_> {
     fn fail_transfer(&mut self, order: &MoveOrder, obstacle: Obstacle) -> Result<(), Need> {
         self.discard_copies();
         let State::Moving { hold, .. } = &self.record.state else {
-            self.refuse_move(order, obstacle);
+            self.reject_move(order, obstacle);
             return Ok(());
         };
 

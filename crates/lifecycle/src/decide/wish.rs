@@ -1,4 +1,5 @@
-//! What a cluster's settings and activity ask for, before any obstacle (docs/adr/virtual-clusters.md#sleep).
+//! Decides whether a cluster's settings and activity ask for a sleep, before any obstacle
+//! (docs/adr/virtual-clusters.md#sleep).
 
 use jiff::Timestamp;
 

@@ -56,7 +56,7 @@ fn intents() -> Vec<Intent> {
         with(world::plain, |it| {
             it.sleep = SleepPolicy { is_requested: true, ..SleepPolicy::default() };
             it.requested_move = RequestedMove::Unknown;
-            it.is_going = true;
+            it.is_terminating = true;
         }),
     ]
 }

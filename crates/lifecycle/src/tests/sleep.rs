@@ -149,6 +149,19 @@ fn wake_holds_back_jobs_for_a_limited_time() {
 }
 
 #[test]
+fn pods_are_reconciled_although_no_pod_has_delayed_the_wake() {
+    let mut world = sleeping(world::idle());
+    let asleep = world.record.pod_orders();
+
+    world.record_activity(300);
+    world.settle_at(300);
+
+    let awake = world.record.pod_orders();
+    assert!(awake.concern_all_pods(&asleep));
+    assert!(!awake.concern_all_pods(&awake));
+}
+
+#[test]
 fn only_a_cluster_that_slept_before_a_hold_sleeps_after_it() {
     let after_snapshot = |mut world: World, activity: Option<i64>, stopped| {
         world.intent.snapshots.push(world::snapshot());

@@ -23,7 +23,7 @@ pub(super) struct Decided<'a> {
     pub(super) selection: Option<MutexGuard<'a, ()>>,
 }
 
-/// What one observation leaves for a later one of the same decision.
+/// The objects that one observation leaves for a later one of the same decision.
 #[derive(Default)]
 struct Observed {
     backends: Vec<ObservedBackend>,
@@ -46,7 +46,7 @@ impl<'a> Lifecycle<'a> {
             snapshots: index.snapshot_holds(&self.object),
             requested_move: index.requested_move(&self.object),
             drain,
-            is_going: self.context.going,
+            is_terminating: self.context.going,
         })
     }
 
@@ -136,7 +136,7 @@ impl<'a> Lifecycle<'a> {
     async fn perform(&self, task: &Task, observed: &mut Observed) -> Result<Outcome> {
         Ok(match task {
             Task::TakeTurn if self.take_turn() => Outcome::Done,
-            Task::TakeTurn => Outcome::Running(String::new()),
+            Task::TakeTurn => Outcome::Running("waiting for other transfers to end".to_owned()),
             Task::CheckHost { host } => outcome_of_check(self.hosts.listed_syncer(host)),
             Task::CheckHosts { to } => outcome_of_check(self.find_target(to)),
             Task::CheckTransfer { to } => {

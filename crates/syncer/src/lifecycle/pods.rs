@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use allotment_api::reasons::HostCondition;
 use allotment_fields::Fields as _;
-use allotment_lifecycle::StoppedPods;
+use allotment_lifecycle::{Record, StoppedPods};
 use allotment_workloads::{Kind, Object, is_finished};
 use jiff::{SignedDuration, Timestamp};
 
@@ -68,12 +68,13 @@ impl Lifecycle<'_> {
     /// Names a Job or a Pod that runs, or that still has time to start.
     pub(super) async fn find_unfinished_work(&self) -> Result<Option<String>> {
         let now = self.hosts.leader.env.now();
+        let active_at = Record::of(&self.object).map_err(failed)?.active_at();
         let mut first_pod = None;
         let mut busy_owners = BTreeSet::new();
         for entry in self.sources().entries(&self.cluster.tenant, Kind::Pod, None).await.map_err(failed)? {
             tokio::task::yield_now().await;
             let Some(pod) = parse(&entry.body()).filter(|pod| runs_to_completion(pod)) else { continue };
-            if !shows_progress(&pod, now) {
+            if !shows_progress(&pod, now) && !awaits_first_wake(&pod, active_at) {
                 continue;
             }
 
@@ -141,6 +142,11 @@ fn shows_progress(pod: &Object, now: Timestamp) -> bool {
 
     let ends = pod.list("status.containerStatuses").iter().filter_map(|it| it.time("state.terminated.finishedAt"));
     is_recent(ends.max(), now)
+}
+
+/// Returns whether a Pod has had no chance to start, because it was created during a sleep that a hold has prolonged.
+fn awaits_first_wake(pod: &Object, active_at: Option<Timestamp>) -> bool {
+    Mark::of(pod) == Some(Mark::Sleeping) && pod.time("metadata.creationTimestamp") > active_at
 }
 
 fn is_recent(time: Option<Timestamp>, now: Timestamp) -> bool {

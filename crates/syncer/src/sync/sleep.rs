@@ -33,7 +33,8 @@ impl Scope<'_> {
     pub(super) async fn follow_sleep(&self) -> Result<()> {
         let Some(record) = self.sleep() else { return Ok(()) };
         let orders = record.pod_orders();
-        if self.state.memory().pod_orders != orders && matches!(record.phase(), Phase::Stopping | Phase::Waking) {
+        let concerns_all_pods = orders.concern_all_pods(&self.state.memory().pod_orders);
+        if concerns_all_pods {
             let sources = &self.syncer.leader.replica.sources;
             let mut pods = self.keys(Kind::Pod).await?;
             let webhooks = webhook_pods::find_services(sources, &self.cluster.tenant).await;
