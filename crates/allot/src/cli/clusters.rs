@@ -262,7 +262,7 @@ Examples:
 A user or group that can log in gets personal access, without a file. Otherwise the kubeconfig renews its token with a credential that can fetch only that token. Your colleague needs allot in \
 $PATH, and network access to the platform and the cluster. Without --static, you need the ClusterRole `admin` in the \
 namespace. Sharing again keeps the role and the TTL that you do not pass. On a cluster with local nodes, every role but \
-`view` gives root on the platform's machine, and needs --yes.")]
+`view` gives root on the platform's machine, and needs --allow-root.")]
 pub(crate) struct ShareCluster {
     #[command(flatten)]
     pub(crate) object: ObjectArgs,
@@ -284,6 +284,9 @@ pub(crate) struct ShareCluster {
     /// Embed the current token instead of renewing it. The kubeconfig expires with that token
     #[arg(long = "static", conflicts_with_all = ["revoke", "user", "group"])]
     pub(crate) static_token: bool,
+    /// Share a cluster with local nodes with a role that gives root on the platform's machine
+    #[arg(long, requires = "role")]
+    pub(crate) allow_root: bool,
     /// Revoke the access now
     #[arg(long, conflicts_with_all = ["role", "ttl", "write_kubeconfig", "keep"])]
     pub(crate) revoke: bool,

@@ -22,7 +22,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 use zeroize::Zeroizing;
 
-use super::clusters::share::announce_revocation;
+use super::clusters::share::{announce_revocation, report_remaining};
 use crate::cli::Access;
 use crate::output;
 
@@ -100,7 +100,20 @@ pub(super) async fn delete(platform: PlatformClient, namespace: Option<&str>, na
             Err(error) => failures.push(errors::describe(&error)),
         }
     }
-    if failures.is_empty() { Ok(()) } else { Err(Failure::new(Code::Failed, failures.join("\n"))) }
+    if !failures.is_empty() {
+        return Err(Failure::new(Code::Failed, failures.join("\n")));
+    }
+
+    let mut outcome = Ok(());
+    for (name, access) in names.iter().zip(&revoked) {
+        let Some(target) = &access.spec.request_ref else { continue };
+        let scope = scope.with_namespace(target.namespace.as_deref().unwrap_or(namespace));
+        let Ok(Some(request)) = scope.get::<ClusterRequest>(&target.name).await else { continue };
+
+        let remaining = sharing::remaining_access(&scope, &request, access).await;
+        outcome = outcome.and(report_remaining(&format!("a user of access {name}"), &remaining));
+    }
+    outcome
 }
 
 async fn replace(scope: &Scope, name: &str) -> Outcome {

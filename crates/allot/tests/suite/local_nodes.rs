@@ -91,7 +91,7 @@ async fn every_path_to_a_cluster_needs_the_verb() {
     share("--with eve --role edit", 1, "would give root");
     share("--user eve --role edit", 1, "would give root");
     share("--with eve", 0, "role view");
-    share("--with eve --role edit --yes", 0, "role edit");
+    share("--with eve --role edit --allow-root", 0, "role edit");
 
     let cluster = object("Cluster", "direct", json!({"clusterProviderRef": {"name": "nested", "profile": "marked"}}));
     colleague.cannot(Create, &cluster, DENIED).await;

@@ -90,6 +90,7 @@ impl Opening {
             // The access can also have been for the owner.
             if until(api.clone(), name, OPENING_TIMEOUT, is_open).await.is_err() {
                 platform.note(&format!("Host {name} still serves only the machine's owner."));
+                take_back_consent(platform, name).await;
                 continue;
             }
             match until(api.clone(), name, WITHDRAWAL_TIMEOUT, withdrawal_status).await {
@@ -100,6 +101,18 @@ impl Opening {
                 )),
             }
         }
+    }
+}
+
+/// The consent to stop Pods was for this command. A later write must list the Pods that it would stop.
+async fn take_back_consent(platform: &PlatformClient, name: &str) {
+    let Ok(host) = Api::<HostConfig>::all(platform.client.clone()).get(name).await else { return };
+    if !host.annotations().contains_key(STOP_PODS) {
+        return;
+    }
+
+    if let Err(error) = patch(platform, &host, &render_patch(&host, None, false), false).await {
+        platform.note(&format!("warning: remove the annotation {STOP_PODS}: {}", errors::describe(&error)));
     }
 }
 

@@ -30,7 +30,8 @@ pub(super) struct Withdrawal<'a> {
 impl Withdrawal<'_> {
     /// Rejects the write if a Pod would stop, or if the Pods cannot be read.
     pub(super) async fn validate(&self, context: &Context, request: &AdmissionRequest<'_>) -> Result<(), ApiError> {
-        let mut withdrawn = Freedom::ALL.to_vec();
+        // The other freedoms concern no Pod.
+        let mut withdrawn = vec![Freedom::Mounts, Freedom::Registry];
         withdrawn.retain(|freedom| self.before.allows(*freedom) && !self.after.allows(*freedom));
         if withdrawn.is_empty() || self.stop_pods == Some("true") {
             return Ok(());

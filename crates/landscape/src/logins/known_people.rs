@@ -15,9 +15,8 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Client};
 use serde_json::json;
-use tracing::warn;
 
-use super::{FIELD_MANAGER, Logins, apply};
+use super::{FIELD_MANAGER, Logins, apply, failed};
 use crate::admission::lookup::{Permission, is_allowed};
 use crate::blocks::PROJECTS;
 
@@ -33,7 +32,7 @@ struct Sighting {
 }
 
 impl Logins {
-    /// Records the user's groups if that is due. A failure leaves the earlier record, so it fails no request.
+    /// Records the user's groups if that is due. A failure fails the request, because a block relies on the record.
     pub(super) async fn record_groups(&self, user: &UserInfo) -> Result<(), ApiError> {
         // The embedded API server refuses a blocked user itself.
         if self.info.platform.is_none() {
@@ -42,10 +41,7 @@ impl Logins {
         let Some(sighting) = self.with_index(|index| decide(index, user, self.env.now()))? else { return Ok(()) };
 
         let client = self.client()?;
-        if let Err(error) = write(client, &sighting.update).await {
-            warn!(%error, "failed to record the groups of a sign-in");
-            return Ok(());
-        }
+        write(client, &sighting.update).await.map_err(failed)?;
 
         // The client's next request needs the roles. If they are late, that request says so.
         let _ = tokio::time::timeout(BINDING_TIMEOUT, wait_for_roles(client, user, &sighting.awaited_teams)).await;

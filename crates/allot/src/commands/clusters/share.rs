@@ -52,7 +52,7 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
              them, run `allot create cluster {selector} --no-mounts`."
         ));
     }
-    if arguments.role.is_some_and(|role| role > Role::View) && !arguments.opening.yes {
+    if arguments.role.is_some_and(|role| role > Role::View) && !arguments.allow_root {
         check_gives_no_root(&scope, &request).await?;
     }
     if let Some(subject) = super::share_personal::subject(&scope, &request, &arguments).await {
@@ -136,7 +136,7 @@ async fn check_gives_no_root(scope: &Scope, request: &ClusterRequest) -> anyhow:
     ensure!(
         !has_trait && !is_marked && request.spec.nodes.is_none(),
         "cluster {} has local nodes, so this role would give root on the platform's machine; nothing was shared\n\
-         hint: Pass --role view, or add --yes to give root.",
+         hint: Pass --role view, or add --allow-root to give root.",
         request.name_any()
     );
     Ok(())
@@ -197,7 +197,7 @@ pub(crate) async fn announce_revocation(scope: &Scope, revoked: &[AccessRequest]
 }
 
 /// Lists what can outlast a revocation. As for a removal, only what keeps working makes the result partial.
-pub(super) fn report_remaining(person: &str, remaining: &Remaining) -> Outcome {
+pub(crate) fn report_remaining(person: &str, remaining: &Remaining) -> Outcome {
     print_list(&review_heading(person), &remaining.for_review);
     if remaining.working.is_empty() {
         return Ok(());

@@ -28,9 +28,9 @@ fn shared_with_group() -> Fixture {
 
 fn make_logical(fixture: &mut Fixture) {
     let reference = cluster_of(fixture, "own");
-    let [namespace, name] = ["namespace", "name"].map(|field| reference[field].as_str().unwrap());
-    let mut cluster = fixture.store.get("Cluster", namespace, name).unwrap().clone();
-    cluster["metadata"]["finalizers"].as_array_mut().unwrap().push(LOCAL_FINALIZER.into());
+    let [namespace, name] = ["namespace", "name"].map(|field| reference[field].as_str().expect("a reference"));
+    let mut cluster = fixture.store.get("Cluster", namespace, name).expect("the Cluster").clone();
+    cluster["metadata"]["finalizers"].as_array_mut().expect("a list").push(LOCAL_FINALIZER.into());
     fixture.store.put(cluster);
 }
 
@@ -42,7 +42,7 @@ fn share(kind: &str, name: &str) -> Value {
 
 fn set_members(fixture: &mut Fixture, members: Value) {
     let project = json!({"metadata": {"name": "team"}, "spec": {"namespace": "team", "members": members}});
-    fixture.scheduler.index.set_team("team", Some(Arc::new(serde_json::from_value(project).unwrap())), true);
+    fixture.scheduler.index.set_team("team", Some(Arc::new(serde_json::from_value(project).expect("a Project"))), true);
 }
 
 fn unbindings(fixture: &Fixture) -> Vec<&str> {

@@ -37,7 +37,7 @@ fn seen(user: &str, group: &str, second: i64) -> Value {
 }
 
 fn at(second: i64) -> Timestamp {
-    Timestamp::from_second(second).unwrap()
+    Timestamp::from_second(second).expect("a time")
 }
 
 fn block(user: &str, groups: &[&str]) -> UserBlockSpec {
