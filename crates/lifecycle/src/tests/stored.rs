@@ -13,7 +13,7 @@ const ARRIVING: &str = r#"{"from":"old","transfer":{"to":"new","isRequested":tru
 
 fn read(sleep: Option<&str>, moving: Option<&str>) -> Record {
     let annotations = BTreeMap::from([(SLEEP, sleep.map(str::to_owned)), (MOVE, moving.map(str::to_owned))]);
-    Record::of(&cluster_with(annotations)).unwrap()
+    Record::of(&cluster_with(annotations)).expect("an intact record")
 }
 
 #[test]
@@ -61,7 +61,7 @@ fn value_that_does_not_parse_is_an_error() {
         for value in ["", "{\"phase\":", "{\"phase\": \"secret\", \"from\": 1}"] {
             let cluster = cluster_with(BTreeMap::from([(key, Some(value.to_owned()))]));
 
-            let message = Record::of(&cluster).unwrap_err().to_string();
+            let message = Record::of(&cluster).expect_err("a damaged record").to_string();
 
             assert!(message.starts_with(&format!("annotation {key} of Cluster")), "{message}");
             assert!(!message.contains("secret"), "{message}");

@@ -90,7 +90,7 @@ pub(super) fn learn(facts: &mut Facts, need: Need, fact: Fact) {
 }
 
 pub(super) fn at(second: i64) -> Timestamp {
-    Timestamp::from_second(second).unwrap()
+    Timestamp::from_second(second).expect("a time")
 }
 
 pub(super) fn cluster_with(annotations: BTreeMap<&str, Option<String>>) -> Cluster {
@@ -102,7 +102,7 @@ pub(super) fn cluster_with(annotations: BTreeMap<&str, Option<String>>) -> Clust
 
 /// Returns the record that the next leader reads.
 pub(super) fn after_crash(record: &Record) -> Record {
-    Record::of(&cluster_with(record.annotations())).unwrap()
+    Record::of(&cluster_with(record.annotations())).expect("an intact record")
 }
 
 /// Returns the intent of a request without settings.
