@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use allotment_api::catalog::DELETION_CONFIRMATION;
+use allotment_api::names::FORCE_DELETE;
 use allotment_fields::Fields as _;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
@@ -26,6 +27,8 @@ async fn check_exactly_one_denied(fixture: Fixture) {
             let (fixture, barrier, shoots) = (fixture.clone(), barrier.clone(), shoots.clone());
             let mut shoot = object("Shoot", &format!("s{round}"), spec.clone());
             shoot.set_entry("metadata.annotations", DELETION_CONFIRMATION, "true");
+            // Without a cache, only a forced deletion passes the check for dependents.
+            shoot.set_entry("metadata.annotations", FORCE_DELETE, "true");
             async move { ordered(first == Some(0), &barrier, fixture.post(&shoots, shoot)).await }
         });
         let removed = tokio::spawn({
