@@ -230,15 +230,20 @@ async fn changing_the_ttl_keeps_issued_tokens() {
     wait_for(&purposes, "read", |purpose| purpose.status.is_some()).await;
     let dev = client_from(&check("create cluster dev -p read --role view --static --write-kubeconfig -", 0, "")).await;
     let api = Api::<AccessRequest>::default_namespaced(admin);
-    for (flags, code, expect, generation) in [
-        ("--ttl 2h", 0, "role view, TTL 2h", 2),
-        ("--ttl 2h", 0, "role view, TTL 2h", 2),
-        ("--ttl 1h", 0, "role view, TTL 1h", 3),
-        ("--ttl 3h --role edit", 2, "the access was not changed, because the change would be denied", 3),
-        ("--ttl never", 0, "(role view)", 4),
+    let generation = async || api.get("dev").await.expect("the access exists").metadata.generation;
+    for (flags, code, expect, is_written) in [
+        ("--ttl 2h", 0, "role view, TTL 2h", Some(true)),
+        // The same duration renews the access, which is a write only if a second has begun since.
+        ("--ttl 2h", 0, "role view, TTL 2h", None),
+        ("--ttl 1h", 0, "role view, TTL 1h", Some(true)),
+        ("--ttl 3h --role edit", 2, "the access was not changed, because the change would be denied", Some(false)),
+        ("--ttl never", 0, "(role view)", Some(true)),
     ] {
+        let before = generation().await;
         check(&format!("create cluster dev {flags}"), code, expect);
-        assert_eq!(api.get("dev").await.expect("the access exists").metadata.generation, Some(generation), "{flags}");
+
+        let has_changed = generation().await != before;
+        assert!(is_written.is_none_or(|expected| has_changed == expected), "{flags}");
         assert_eq!(can_list(&dev).await, [200, 403, 403], "{flags}");
     }
 }
