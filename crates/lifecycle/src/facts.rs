@@ -86,7 +86,7 @@ pub enum Question {
     IsDrainBusy,
 }
 
-/// A search for something that stands in the way. Its finding names that thing for the cluster's users.
+/// A search for an obstacle. Its finding names the obstacle for the cluster's users.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Search {
     /// Data that a stop of the Pods would erase.

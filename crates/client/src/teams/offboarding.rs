@@ -223,7 +223,7 @@ impl Plan {
         plan.history = History::new(blocks, &plan.subject);
         plan.is_known = known.contains(&plan.subject.name) || all.iter().any(|holdings| plan.has_record_in(holdings));
         if !plan.is_known {
-            // A typo of a blocked user's name leaves nobody their access.
+            // Blocked users are not suggested, because their access has already ended.
             plan.similar_names = similar_names::find(&(&known - &blocked), &plan.subject.name);
         }
 

@@ -24,7 +24,7 @@ use crate::blocks::PROJECTS;
 const BINDING_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// What a sign-in changes.
+/// The changes that a sign-in causes.
 struct Sighting {
     update: KnownPeopleUpdate,
     /// The Projects in which the person has a role only once the update has been applied.

@@ -111,7 +111,7 @@ impl Decision<'_> {
         Ok(self.facts.find(Search::ListenerObstacle)?.map(Obstacle::Unheard))
     }
 
-    /// Says why the listener cannot stand in for the cluster's routes.
+    /// Says why the listener cannot answer the requests to the cluster's routes.
     pub(super) fn find_listener_obstacle(&self) -> Result<Option<Obstacle>, Need> {
         let cause = self.facts.find_first(&[Search::RouteObstacle, Search::ListenerObstacle])?;
         Ok(cause.map(Obstacle::Unheard))

@@ -209,7 +209,7 @@ impl Decision<'_> {
         self.release(hold, next_move)
     }
 
-    /// Ends a transfer without a verdict, so that any order which still stands starts anew.
+    /// Ends a transfer without recording an outcome, so that a move that is still requested starts again.
     pub(super) fn abandon_transfer(&mut self) -> Result<(), Need> {
         self.discard_copies();
         match &self.record.state {
