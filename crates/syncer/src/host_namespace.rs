@@ -30,7 +30,7 @@ use crate::views::{Metadata, Pod};
 pub(crate) use events::read_warning;
 
 /// The longest grace period of a Pod whose cluster is destroyed.
-const FINAL_GRACE_SECONDS: i64 = 30;
+pub(crate) const FINAL_GRACE_SECONDS: i64 = 30;
 
 /// The reason of the rejection that a write gets if the cache has no room for its result.
 pub(crate) const EXCEEDED_SHARE: &str = "ExceededShare";
@@ -114,6 +114,8 @@ impl HostNamespace<'_> {
     }
 
     /// Deletes the Pods that could take long to stop. A cluster that is gone counts in no quota, and needs no clean exit.
+    ///
+    /// A kubelet keeps the grace period with which it began a stop, so earlier deletions must respect this limit too.
     pub(crate) async fn shorten_grace_periods(&self) -> Result<()> {
         for pod in self.api.list(Kind::Pod, &self.cluster.namespace).await? {
             if Pod(&pod).grace_seconds() > Some(FINAL_GRACE_SECONDS) {

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use allotment_api::hosts::{FINALIZER as VIRTUAL_FINALIZER, HAS_VOLUMES};
-use allotment_api::names::IDLE_SINCE;
+use allotment_api::names::{CLUSTER_FINALIZER, DRAINING, IDLE_SINCE};
 use allotment_api::requests::{Cluster, DeletionPolicy};
 use allotment_machinery::duration::Duration;
 use allotment_machinery::text::join_truncated;
@@ -73,6 +73,24 @@ impl DeletedCluster {
 }
 
 impl RequestIndex {
+    /// Returns when the platform destroys a Cluster, which is `now` if that has begun. Returns `None` if the Cluster stays.
+    pub fn destruction_time(&self, key: &ObjectKey, now: Timestamp) -> Option<Timestamp> {
+        let Some(cluster) = self.cluster(key) else { return Some(now) };
+        let metadata = &cluster.metadata;
+        let is_terminating = metadata.deletion_timestamp.is_some();
+        if is_terminating && !has_finalizer(metadata, CLUSTER_FINALIZER) {
+            return Some(now);
+        }
+
+        if cluster.spec.tenants.iter().any(|tenant| !tenant.released) || is_retained(cluster) {
+            return None;
+        }
+        if is_terminating || annotation(metadata, DRAINING).is_some() || self.skips_idle_grace(cluster) {
+            return Some(now);
+        }
+        DeletedCluster::of(cluster)?.deadline
+    }
+
     /// Names the deleted clusters of a namespace that count toward a quota or a limit, and says how to free their room.
     pub fn describe_deleted_clusters(&self, namespace: &str, counts: impl Fn(&Cluster) -> bool) -> Option<String> {
         let counted = self.deleted_in(namespace).into_iter().map(|candidate| candidate.cluster).filter(|it| counts(it));
@@ -135,8 +153,36 @@ fn grace(cluster: &Cluster) -> SignedDuration {
 mod tests {
     use serde_json::json;
 
+    use super::super::Object;
+    use super::super::released::IDLE_GRACE_WAIVED_BY;
     use super::super::undelete::DELETED_REQUEST;
     use super::*;
+
+    #[test]
+    fn cluster_is_destroyed_when_its_grace_ends_or_is_skipped() {
+        let now = Timestamp::UNIX_EPOCH;
+        let key = ObjectKey::new("shop", "c");
+        let release = json!({"owner": {}, "deletedAt": now, "firstCreated": now, "spec": {"purposes": ["a"]}});
+        assert_eq!(RequestIndex::new().destruction_time(&key, now), Some(now));
+
+        for (is_released, policy, waived_by, minutes) in [
+            (false, DeletionPolicy::WhenIdle, "", None),
+            (true, DeletionPolicy::WhenIdle, "", Some(5)),
+            (true, DeletionPolicy::WhenIdle, "u", Some(0)),
+            (true, DeletionPolicy::Retain, "u", None),
+        ] {
+            let annotations = json!({DELETED_REQUEST: release.to_string(), IDLE_GRACE_WAIVED_BY: waived_by});
+            let tenant = json!({"requestUID": "u", "namespace": "shop", "name": "dev", "released": is_released});
+            let cluster = json!({"metadata": {"namespace": "shop", "name": "c", "annotations": annotations},
+                "spec": {"clusterProviderRef": {"name": "p", "profile": "p"}, "dedicated": true, "deletionPolicy": policy,
+                    "tenants": [tenant]}});
+            let mut index = RequestIndex::new();
+            index.apply(Object::Cluster(serde_json::from_value(cluster).unwrap()));
+
+            let left = index.destruction_time(&key, now).map(|time| time.duration_since(now).as_mins());
+            assert_eq!(left, minutes, "{is_released}, {policy:?}, {waived_by}");
+        }
+    }
 
     #[test]
     fn only_volumes_extend_only_the_default_grace() {

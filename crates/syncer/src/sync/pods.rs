@@ -54,7 +54,9 @@ impl Scope<'_> {
         }
         // The copy of a stopped Pod, or of an earlier one with this name, must end first. That causes the next reconcile.
         let stale = copy.take_if(|copy| !is_own(copy) || pod.as_deref().is_some_and(is_stopped));
-        if let Some(stale) = &stale {
+        if let Some(stale) = &stale
+            && !self.end_copy_with_cluster(stale).await?
+        {
             self.host.delete(Kind::Pod, stale).await?;
         }
         if copy.as_ref().is_some_and(scheduling::lacks_room) {

@@ -8,8 +8,9 @@ use allotment_fields::Fields as _;
 use allotment_workloads::{Kind, Object};
 use jiff::{SignedDuration, Timestamp};
 
-use super::Syncer;
+use super::{Scope, Syncer};
 use crate::api::code;
+use crate::host_namespace::FINAL_GRACE_SECONDS;
 use crate::translate::stop::runs_to_completion;
 use crate::views::Pod;
 
@@ -22,6 +23,26 @@ enum Step {
     SetDeadline(i64),
     WaitUntil(Timestamp),
     Delete,
+}
+
+impl Scope<'_> {
+    /// Deletes a copy at once if its own grace period would outlast its cluster. Returns whether it has.
+    ///
+    /// The Pods of a destroyed cluster count in no quota. A kubelet never shortens a stop that it has begun, so the
+    /// first deletion must have the limit.
+    pub(super) async fn end_copy_with_cluster(&self, copy: &Object) -> kube::Result<bool> {
+        let now = self.syncer.leader.env.now();
+        let Some(controllers) = self.syncer.leader.controllers() else { return Ok(false) };
+        let destruction = controllers.try_with_index(|index| index.destruction_time(&self.cluster.key, now)).flatten();
+        let Some(seconds) = destruction.and_then(|time| limit_grace(copy, time.duration_since(now))) else {
+            return Ok(false);
+        };
+
+        if !copy.is_terminating() {
+            self.host.api.delete(Kind::Pod, copy, Some(seconds)).await?;
+        }
+        Ok(true)
+    }
 }
 
 impl Syncer {
@@ -49,6 +70,12 @@ impl Syncer {
     }
 }
 
+/// Returns the grace period in seconds for a copy whose cluster has this much time left, or `None` if its own fits.
+fn limit_grace(copy: &Object, left: SignedDuration) -> Option<i64> {
+    let limit = left.as_secs().max(FINAL_GRACE_SECONDS);
+    (Pod(copy).grace_seconds()? > limit).then_some(limit)
+}
+
 fn decide(copy: &Object, now: Timestamp) -> Step {
     if !runs_to_completion(copy) || !Pod(copy).has_node() || copy.is_terminating() {
         return Step::Delete;
@@ -65,6 +92,16 @@ fn decide(copy: &Object, now: Timestamp) -> Step {
 mod tests {
     use super::*;
     use crate::translate::tests::object;
+
+    #[test]
+    fn grace_period_ends_with_the_cluster() {
+        for (own, left, expected) in
+            [(3600, 0, Some(30)), (3600, -5, Some(30)), (3600, 300, Some(300)), (3600, 86400, None), (30, 0, None)]
+        {
+            let copy = object(Kind::Pod, &format!("spec: {{terminationGracePeriodSeconds: {own}}}"));
+            assert_eq!(limit_grace(&copy, SignedDuration::from_secs(left)), expected, "{own}, {left}");
+        }
+    }
 
     #[test]
     fn work_gets_a_deadline_and_is_deleted_only_if_its_node_ignores_that() {

@@ -81,6 +81,9 @@ impl Scope<'_> {
             && Mark::of(pod) == Some(Mark::Stopping)
             && !is_finished(copy)
         {
+            if self.end_copy_with_cluster(copy).await? {
+                return Ok(true);
+            }
             if let Some(limit) = self.syncer.end_copy(copy).await? {
                 let work = Work::Object(source.clone()).key(&self.cluster.namespace);
                 self.syncer.queue.add_after(work, self.syncer.leader.env.until(limit));

@@ -79,7 +79,7 @@ fn copy_waits_for_its_quota_and_a_move_back_needs_consent() {
     platform.allot("quota team shop --pods 2");
     dev.wait_until("apply -f -", WORK, |_| true);
     dev.wait_for("logs work", "started");
-    platform.allot("host drain lab --accept-empty-volumes");
+    platform.allot("host drain lab --accept-empty-volumes --interrupt-jobs");
     assert_eq!(dev.run("get pod work -o jsonpath={.status.phase}"), "Succeeded");
     spare.bind_claim();
     dev.wait_until(CLAIM_EVENTS, "", |it| it.contains("has had a new, empty volume since"));
@@ -99,6 +99,6 @@ fn copy_waits_for_its_quota_and_a_move_back_needs_consent() {
     ));
     dev.wait_for("get pod slow -o jsonpath={.status.phase}", "Running");
     platform.allot(&format!("delete cluster dev --now {TEAM}"));
-    host.wait_for(&format!("get pods {COPIES} -o jsonpath={{..deletionGracePeriodSeconds}}"), "30");
-    host.run(&format!("delete pods {COPIES} --namespace= --now"));
+    // Only the kubelet shows which grace period counts, because it ignores all but the first.
+    host.wait_for(&format!("get pods {COPIES} -o name"), "");
 }
