@@ -2,20 +2,26 @@
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::Once;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 pub(crate) use allotment_testkit::platform::Process;
 use allotment_testutil::polling::poll_blocking;
 use tempfile::NamedTempFile;
 
+pub(crate) use crate::command::output;
+use crate::command::output_within;
 use crate::helm;
 
 /// The default name of the image that `cargo xtask image` builds.
 pub(crate) const IMAGE: &str = concat!("allot:", env!("CARGO_PKG_VERSION"));
 pub(crate) const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 pub(crate) const ALLOT: &str = env!("CARGO_BIN_EXE_allot");
+
+/// The time after which a command that is repeated anyway gives way to the next attempt.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A namespace of the test node, or a cluster that it hosts.
 pub(crate) struct Kubectl {
@@ -74,8 +80,13 @@ impl Kubectl {
 
     /// Runs kubectl with space-separated arguments and this standard input.
     pub(crate) fn try_run(&self, arguments: &str, input: &str) -> Result<String, String> {
+        output(&mut self.command(arguments), input)
+    }
+
+    fn command(&self, arguments: &str) -> Command {
         let mut command = self.configure(Command::new("kubectl"));
-        output(command.args(["--request-timeout=30s", "--namespace", self.namespace]).args(arguments.split(' ')), input)
+        command.args(["--request-timeout=30s", "--namespace", self.namespace]).args(arguments.split(' '));
+        command
     }
 
     /// Runs kubectl, which must succeed at the first attempt.
@@ -93,8 +104,8 @@ impl Kubectl {
     /// Repeats a command with this standard input until it succeeds and `is_expected` accepts its output.
     #[track_caller]
     pub(crate) fn wait_until(&self, arguments: &str, input: &str, is_expected: impl Fn(&str) -> bool) {
-        let result = poll_blocking(|| match self.try_run(arguments, input) {
-            Ok(printed) if is_expected(&printed) => Ok(()),
+        let result = poll_blocking(|| match output_within(ATTEMPT_TIMEOUT, &mut self.command(arguments), input) {
+            Ok(Ok(printed)) if is_expected(&printed) => Ok(()),
             result => Err(format!("{result:?}")),
         });
         if let Err(result) = result {
@@ -186,14 +197,4 @@ fn deploy_controllers() {
     }
     helm::install(&[]);
     system.run("apply -f examples/request.yaml -n team-a");
-}
-
-/// Runs a command in the repository's root. Returns its standard output, or its standard error if it fails.
-pub(crate) fn output(command: &mut Command, input: &str) -> Result<String, String> {
-    command.current_dir(ROOT).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = command.spawn().expect("the command starts");
-    child.stdin.take().expect("a pipe").write_all(input.as_bytes()).expect("the command reads its input");
-    let output = child.wait_with_output().expect("the command exits");
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
-    if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
 }

@@ -3,6 +3,7 @@
 //! Except for those in [`workers`], the tests run one at a time and share one release of the chart in `deploy/chart`.
 
 mod chart;
+mod command;
 mod control_planes;
 mod database;
 mod deployment;
