@@ -11,6 +11,8 @@ use super::job::Finished;
 const SLOW_JOB: Duration = Duration::from_secs(10);
 /// How much of a failed job's output is printed.
 const MAX_OUTPUT_LINES: usize = 150;
+/// How much of it the summary repeats, because a CI service may show only the end of a run.
+const MAX_SUMMARY_LINES: usize = 15;
 /// How many tests are named for each reason to skip.
 const MAX_LISTED_SKIPS: usize = 10;
 
@@ -39,6 +41,8 @@ pub(super) struct Report {
     passed: usize,
     /// Tests, with the reasons.
     failed: Vec<(String, String)>,
+    /// The last lines of each failed job.
+    endings: Vec<String>,
     skipped: Vec<(String, String)>,
     /// The starts of the reasons for which a test may be skipped, on a line each.
     expected_skips: String,
@@ -56,7 +60,11 @@ impl Report {
     #[expect(clippy::print_stderr, reason = "tasks report progress on stderr")]
     pub(super) fn record(&mut self, finished: &Finished) -> Verdict {
         let Finished { job, output, wall, .. } = finished;
-        let failure = finished.failure.as_deref().unwrap_or("did not run the tests that it lists");
+        let mut failure = finished.failure.clone().unwrap_or_else(|| "did not run the tests that it lists".to_owned());
+        if let Some(test) = find_unfinished_test(output) {
+            failure = format!("{failure} in {test}");
+        }
+
         let failed_before = self.failed.len();
         let mut verdict = Verdict { is_complete: true, postponed: Vec::new() };
         for (test, outcome) in outcomes(&job.tests, finished.failure.is_none(), output) {
@@ -76,9 +84,9 @@ impl Report {
         self.finished_jobs += 1;
         let progress = format!("[{}/{}] {}", self.finished_jobs, self.jobs, job.name);
         if self.failed.len() > failed_before {
-            let lines: Vec<&str> = output.lines().collect();
-            let tail = lines[lines.len().saturating_sub(MAX_OUTPUT_LINES)..].join("\n");
-            eprintln!("FAILED {progress} {failure}. The end of {}:\n{tail}\n", finished.log.display());
+            let heading = format!("FAILED {progress} {failure}. The end of {}:", finished.log.display());
+            eprintln!("{heading}\n{}\n", last_lines(output, MAX_OUTPUT_LINES));
+            self.endings.push(format!("{heading}\n{}", last_lines(output, MAX_SUMMARY_LINES)));
         } else if *wall >= SLOW_JOB {
             eprintln!("    {progress}: {wall:.0?}");
         }
@@ -114,13 +122,10 @@ impl Report {
         self.failed.extend(unexpected.map(|(test, reason)| (test, format!("CI does not expect this skip: {reason}"))));
     }
 
-    /// Prints the failures, the skips and the totals. Returns whether nothing failed.
+    /// Prints the skips, the failures and the totals. Returns whether nothing failed.
     #[expect(clippy::print_stderr, reason = "tasks report progress on stderr")]
     pub(super) fn print(mut self) -> bool {
         self.settle_modes();
-        for (test, reason) in &self.failed {
-            eprintln!("failed: {test}: {reason}");
-        }
         let mut by_reason = BTreeMap::<_, Vec<_>>::new();
         for (test, reason) in &self.skipped {
             by_reason.entry(reason).or_default().push(test);
@@ -132,9 +137,31 @@ impl Report {
                 eprintln!("    and {} more", tests.len() - MAX_LISTED_SKIPS);
             }
         }
+
+        for (test, reason) in &self.failed {
+            eprintln!("failed: {test}: {reason}");
+        }
+        for ending in &self.endings {
+            eprintln!("{ending}");
+        }
         eprintln!("{} passed, {} failed, {} skipped", self.passed, self.failed.len(), self.skipped.len());
         self.failed.is_empty()
     }
+}
+
+fn last_lines(output: &str, count: usize) -> String {
+    let lines: Vec<&str> = output.lines().collect();
+    lines[lines.len().saturating_sub(count)..].join("\n")
+}
+
+/// Returns the Rust test that was running when its process ended.
+fn find_unfinished_test(output: &str) -> Option<&str> {
+    if output.contains("\ntest result: ") {
+        return None;
+    }
+
+    let starts = output.lines().filter_map(|line| line.strip_prefix("test ")?.split_once(" ... "));
+    starts.map(|(test, _)| test).next_back()
 }
 
 fn is_expected(reason: &str, expected_skips: &str) -> bool {
@@ -198,6 +225,14 @@ mod tests {
         check(false, &format!("[postponed] m::b: why{first_failed}"), [Failed, Postponed]);
         check(true, "", [Failed, Failed]);
         check(false, ok, [Failed, Failed]);
+    }
+
+    #[test]
+    fn names_the_test_that_never_ended() {
+        let started = "running 3 tests\ntest m::a ... ok\ntest m::b ... a log\nmore of it\n";
+        assert_eq!(find_unfinished_test(started), Some("m::b"));
+        assert_eq!(find_unfinished_test(&format!("{started}ok\n\ntest result: ok. 2 passed")), None);
+        assert_eq!(find_unfinished_test("a script's output"), None);
     }
 
     #[test]
