@@ -23,6 +23,8 @@ use super::platforms::{Documents, architecture};
 pub(super) const DOCKER_INDEX: &str = "manifest.json";
 const OCI_INDEX: &str = "index.json";
 const CONTAINERD_NAME: &str = "io.containerd.image.name";
+/// The annotation of an attestation or a signature, which Docker lists beside its image since version 29.1.
+const REFERRER_SUBJECT: &str = "io.containerd.manifest.subject";
 /// Depending on the tool, this annotation is a whole name or only a tag.
 const OCI_NAME: &str = "org.opencontainers.image.ref.name";
 const OCI_MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
@@ -182,7 +184,9 @@ impl Contents {
                 Some(self.indexes.get(DOCKER_INDEX).with_context(missing)?)
             }
         };
-        let listed = listed.and_then(Value::as_array).filter(|it| !it.is_empty()).context("it has no image")?;
+        let listed = listed.and_then(Value::as_array).into_iter().flatten();
+        let listed: Vec<&Value> = listed.filter(|item| item["annotations"][REFERRER_SUBJECT].is_null()).collect();
+        ensure!(!listed.is_empty(), "it has no image");
         ensure!(name.is_none() || listed.len() == 1, "it has {} images, but --name needs exactly one", listed.len());
 
         let mut images = Vec::new();

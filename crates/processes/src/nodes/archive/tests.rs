@@ -118,6 +118,21 @@ fn names_the_image_or_explains_the_fault() {
 }
 
 #[test]
+fn attestation_beside_the_image_is_no_second_image() {
+    let config = json!({});
+    let manifest = json!({"config": descriptor(&config)});
+    let image = descriptor(&manifest);
+    let mut attestation = descriptor(&json!("attestation"));
+    attestation["annotations"] = json!({"io.containerd.manifest.subject": image["digest"]});
+    let index = json!({"manifests": [image, attestation]});
+    let input = archive(&[(&blob_path(&manifest), &manifest), (&blob_path(&config), &config), (OCI_INDEX, &index)]);
+
+    let images = load(&TempDir::new().unwrap(), &input, Some("web:1")).unwrap();
+    assert_eq!(images.len(), 1);
+    assert_eq!(images[0].digest, image["digest"]);
+}
+
+#[test]
 fn follows_the_link_to_a_repeated_layer() {
     let index = json!([{"RepoTags": ["web:1"], "Config": "config.json", "Layers": ["a/layer.tar", "b/layer.tar"]}]);
     let mut tar = tar::Builder::new(Vec::new());
