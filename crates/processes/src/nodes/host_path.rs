@@ -1,10 +1,11 @@
 //! Opens paths in a mounted directory, in which Pods can replace any name with a link.
 
 use std::fs::File;
+use std::path::PathBuf;
 
 use allotment_api::nodes::Mount;
 use anyhow::{Context as _, Result, bail, ensure};
-use rustix::fs::{CWD, FileType, Mode, OFlags, ResolveFlags, fchmod, fstat, openat2};
+use rustix::fs::{CWD, FileType, Mode, OFlags, ResolveFlags, fchmod, fstat, mkdirat, openat2};
 use rustix::io::Errno;
 
 const LOOK_UP: OFlags = OFlags::PATH.union(OFlags::CLOEXEC);
@@ -44,10 +45,40 @@ pub(super) fn prepare(mount: &Mount, relative: &str, kind: &str) -> Result<()> {
 fn create(directory: &File, mount: &Mount, relative: &str, kind: &str) -> Result<()> {
     let may_create = matches!(kind, "" | "DirectoryOrCreate" | "FileOrCreate") && !mount.read_only;
     ensure!(may_create, "it does not exist in {}; create it", mount.directory);
-    // The kubelet creates a missing `subPath` as a directory.
-    if kind != "FileOrCreate" {
-        return Ok(());
+    match kind {
+        "FileOrCreate" => create_file(directory, relative),
+        // Another volume of the Pod may be a file in this directory.
+        "DirectoryOrCreate" => match create_directories(directory, relative) {
+            // A Pod may own the parent, in which the kubelet can still create it.
+            Ok(()) | Err(Errno::ACCESS) => Ok(()),
+            Err(error) => bail!("cannot create it: {error}; check its parent directories"),
+        },
+        // The kubelet creates a missing `subPath` as a directory.
+        _ => Ok(()),
     }
+}
+
+/// Creates the missing directories of a path. They get the mode of `root`, like those of a kubelet's `subPath`.
+fn create_directories(root: &File, relative: &str) -> Result<(), Errno> {
+    let mode = Mode::from_raw_mode(fstat(root)?.st_mode);
+    let mut path = PathBuf::from(".");
+    for name in relative.split('/') {
+        let parent = openat2(root, &path, LOOK_UP | OFlags::DIRECTORY, Mode::empty(), ResolveFlags::BENEATH)?;
+        path.push(name);
+        match mkdirat(&parent, name, mode) {
+            Err(Errno::EXIST) => continue,
+            result => result?,
+        }
+
+        // The umask has narrowed the mode.
+        let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
+        let created = openat2(&parent, name, flags, Mode::empty(), ResolveFlags::NO_SYMLINKS)?;
+        fchmod(created, mode)?;
+    }
+    Ok(())
+}
+
+fn create_file(directory: &File, relative: &str) -> Result<()> {
     let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
     match openat2(directory, relative, flags, NEW_FILE_MODE, ResolveFlags::BENEATH) {
         Ok(file) => Ok(fchmod(file, NEW_FILE_MODE)?),
@@ -58,7 +89,7 @@ fn create(directory: &File, mount: &Mount, relative: &str, kind: &str) -> Result
 #[cfg(test)]
 mod tests {
     use std::fs;
-    use std::os::unix::fs::symlink;
+    use std::os::unix::fs::{PermissionsExt as _, symlink};
 
     use super::*;
 
@@ -68,6 +99,7 @@ mod tests {
         let outside = temporary.path().canonicalize().unwrap();
         let directory = outside.join("src");
         fs::create_dir_all(directory.join("dir")).unwrap();
+        fs::set_permissions(&directory, fs::Permissions::from_mode(0o775)).unwrap();
         fs::write(directory.join("file"), "").unwrap();
         symlink("..", directory.join("out")).unwrap();
         symlink("dir", directory.join("in")).unwrap();
@@ -81,14 +113,19 @@ mod tests {
             ("dir", "File", false),
             ("missing", "File", false),
             ("missing", "Directory", false),
-            ("missing", "DirectoryOrCreate", true),
+            ("missing", "", true),
+            ("missing/log", "FileOrCreate", false),
+            ("in/state/logs", "DirectoryOrCreate", true),
+            ("in/state/logs/log", "FileOrCreate", true),
             ("new", "FileOrCreate", true),
             ("out", "", false),
             ("out/new", "FileOrCreate", false),
+            ("out/new", "DirectoryOrCreate", false),
         ] {
             assert_eq!(prepare(&mount, relative, kind).is_ok(), is_accepted, "{relative} {kind}");
         }
         assert!(directory.join("new").is_file());
+        assert_eq!(fs::metadata(directory.join("dir/state")).unwrap().permissions().mode() & 0o777, 0o775);
         assert!(!directory.join("missing").exists() && !outside.join("new").exists());
     }
 }

@@ -112,7 +112,7 @@ impl Scope<'_> {
     /// Prepares the `hostPath` volumes of a Pod that has passed the policy.
     pub(super) async fn ensure_mounts(&self, pod: &Object) -> Result<Option<Refusal>> {
         let mut is_pending = false;
-        for volume in Pod(pod).volumes() {
+        for volume in mounts::in_creation_order(Pod(pod)) {
             let Some(place) = Place::of(volume, self.settings.mounts()) else { continue };
             let machines = self.syncer.leader.replica.machines.get();
             let machines = machines.ok_or_else(|| ReconcileError::other("the platform has no local nodes"))?;

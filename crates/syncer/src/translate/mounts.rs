@@ -42,6 +42,19 @@ impl<'a> Place<'a> {
     }
 }
 
+/// Returns a Pod's volumes, each after those that may create its path.
+///
+/// A kubelet retries every volume on its own, so their order in the spec does not matter.
+pub(crate) fn in_creation_order(pod: Pod<'_>) -> Vec<Volume<'_>> {
+    let mut volumes: Vec<Volume<'_>> = pod.volumes().collect();
+    volumes.sort_by_key(|volume| match volume.host_path_type() {
+        "DirectoryOrCreate" => 0,
+        "FileOrCreate" => 1,
+        _ => 2,
+    });
+    volumes
+}
+
 /// Returns the name of a mount's claim. Another directory gets another claim, so a Pod never changes its directory.
 pub(crate) fn claim_name(mount: &Mount) -> String {
     format!("{CLAIM_PREFIX}{}", digest(format!("{} {}", mount.read_only, mount.directory).as_bytes()))
@@ -216,6 +229,18 @@ mod tests {
             let volume = json!({"hostPath": {"path": path}});
             assert_eq!(Place::of(Volume(&volume), &mounts).map(|it| it.relative).as_deref(), expected, "{path}");
         }
+    }
+
+    #[test]
+    fn directories_are_created_before_their_files() {
+        let pod = object(
+            Kind::Pod,
+            "spec: {volumes: [{name: reader, hostPath: {path: /src/state/log, type: File}},
+                              {name: log, hostPath: {path: /src/state/log, type: FileOrCreate}},
+                              {name: state, hostPath: {path: /src/state, type: DirectoryOrCreate}}]}",
+        );
+        let names: Vec<&str> = in_creation_order(Pod(&pod)).into_iter().map(Volume::name).collect();
+        assert_eq!(names, ["state", "log", "reader"]);
     }
 
     #[test]
