@@ -8,6 +8,7 @@ use allotment_workloads::{Kind, ephemeral_claim_name};
 use super::pod::References;
 use super::{items_mut, pick};
 use crate::names::Source;
+use crate::views::Pod;
 
 pub(crate) const VOLUME_FIELDS: &[&str] = &[
     "name",
@@ -21,6 +22,11 @@ pub(crate) const VOLUME_FIELDS: &[&str] = &[
     "secret",
 ];
 pub(crate) const PROJECTION_FIELDS: &[&str] = &["configMap", "downwardAPI", "secret", "serviceAccountToken"];
+
+/// The mode of a token that only its owner reads. The kubelet extends it to the `fsGroup`.
+const PRIVATE_MODE: i64 = 0o600;
+/// The mode of a token that any user in the Pod reads.
+const READABLE_MODE: i64 = 0o644;
 
 pub(super) fn volume(source: &Value, references: &mut References<'_>) -> Value {
     let mut volume = pick(source, VOLUME_FIELDS);
@@ -42,7 +48,10 @@ pub(super) fn volume(source: &Value, references: &mut References<'_>) -> Value {
         if !request.is_null() {
             let key = format!("token-{}", references.tokens.len());
             let secret = Source::of(Kind::Pod, references.pod).copy_name();
-            let item = json!({"key": (key.as_str()), "path": (request.text("path"))});
+            let mut item = json!({"key": (key.as_str()), "path": (request.text("path"))});
+            if let Some(mode) = token_mode(Pod(references.pod)) {
+                item.set("mode", mode);
+            }
             projection.set("secret", json!({"name": secret, "items": [item]}));
             references.tokens.push((key, request));
         }
@@ -50,10 +59,56 @@ pub(super) fn volume(source: &Value, references: &mut References<'_>) -> Value {
     volume
 }
 
+/// Returns the mode of a token's file, unless the volume's `defaultMode` applies.
+///
+/// If a Pod has an `fsGroup` or one user, the kubelet gives a token the mode 0600, and that user as its owner
+/// (`collectData` in Kubernetes' pkg/volume/projected). The file of a Secret always belongs to root.
+fn token_mode(pod: Pod<'_>) -> Option<i64> {
+    if pod.has_fs_group() {
+        return Some(PRIVATE_MODE);
+    }
+    match pod.sole_user()? {
+        0 => Some(PRIVATE_MODE),
+        _ => Some(READABLE_MODE),
+    }
+}
+
 /// Translates the sources that volumes and projections have in common.
 fn translate_files(holder: &mut Value, references: &mut References<'_>) {
     references.rename(Kind::ConfigMap, holder, "configMap.name");
     for item in items_mut(holder, "downwardAPI.items") {
         references.redirect(item, "fieldRef.fieldPath");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::translate::tests::object;
+
+    #[test]
+    fn token_is_readable_for_those_who_read_it_on_the_host() {
+        let user = |id: i64| format!("{{securityContext: {{runAsUser: {id}}}}}");
+        let any = || "{}".to_owned();
+        // The security context of the Pod, its init container, its container and the mode.
+        for (shared, init, main, expected) in [
+            ("", any(), any(), None),
+            ("runAsUser: 1000", any(), any(), Some(0o644)),
+            ("runAsUser: 0", any(), any(), Some(0o600)),
+            ("runAsUser: 0", user(1000), user(1000), Some(0o644)),
+            ("runAsUser: 1000", user(0), any(), None),
+            ("", any(), user(1000), None),
+            ("fsGroup: 2000", any(), any(), Some(0o600)),
+            ("runAsUser: 1000, fsGroup: 2000", any(), any(), Some(0o600)),
+        ] {
+            let spec =
+                format!("spec: {{securityContext: {{{shared}}}, initContainers: [{init}], containers: [{main}]}}");
+            let pod = object(Kind::Pod, &spec);
+            let source = json!({"projected": {"sources": [{"serviceAccountToken": {"path": "token"}}]}});
+
+            let copy = volume(&source, &mut References::of(&pod));
+            let item = &copy.list("projected.sources")[0].list("secret.items")[0];
+            assert_eq!(item.int("mode"), expected, "{spec}");
+        }
     }
 }

@@ -34,6 +34,19 @@ impl<'a> Pod<'a> {
         self.0.list("spec.volumes").iter().map(Volume)
     }
 
+    pub(crate) fn has_fs_group(self) -> bool {
+        self.0.has("spec.securityContext.fsGroup")
+    }
+
+    /// Returns the user ID, if the spec gives the same one to every container that the Pod starts with.
+    pub(crate) fn sole_user(self) -> Option<i64> {
+        let default = self.0.int("spec.securityContext.runAsUser");
+        let containers = self.init_containers().chain(self.containers());
+        let mut users = containers.map(|container| container.0.int("securityContext.runAsUser").or(default));
+        let first = users.next()??;
+        users.all(|user| user == Some(first)).then_some(first)
+    }
+
     pub(crate) fn grace_seconds(self) -> Option<i64> {
         self.0.int("spec.terminationGracePeriodSeconds")
     }

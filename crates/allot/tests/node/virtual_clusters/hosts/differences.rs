@@ -53,14 +53,16 @@ const FEATURES: [[&str; GROUP]; 6] = [
         "volumes: [{name: data, emptyDir: {sizeLimit: 1Gi}}], container: {volumeMounts: [{name: data, mountPath: /data}]}",
         "volumes: [{name: data, secret: {secretName: own}}],
          container: {volumeMounts: [{name: data, mountPath: /data/one, subPath: REDIS_SERVICE_HOST}]}",
-        "container: {volumeMounts: [{name: data, mountPath: /data}]}, volumes: [{name: data, projected: {sources: [
-           {configMap: {name: own}}, {downwardAPI: {items: [{path: labels, fieldRef: {fieldPath: metadata.labels}}]}}]}}]",
+        "container: {volumeMounts: [{name: data, mountPath: /data}, {name: private, mountPath: /private}]}, volumes: [
+           {name: data, projected: {sources: [
+             {configMap: {name: own}}, {downwardAPI: {items: [{path: labels, fieldRef: {fieldPath: metadata.labels}}]}}]}},
+           {name: private, projected: {defaultMode: 256, sources: [{serviceAccountToken: {path: token}}]}}]",
     ],
     [
         "",
         "readinessGates: [{conditionType: Opened}]",
         "securityContext: {runAsUser: 1000, fsGroup: 2000}",
-        "container: {securityContext: {readOnlyRootFilesystem: true}}",
+        "container: {securityContext: {readOnlyRootFilesystem: true, runAsUser: 1001}}",
     ],
 ];
 
@@ -73,6 +75,12 @@ busybox awk '/^[0-9a-f:]/ { address = $1; $1 = ""; print "hosts" $0 "=" address 
 busybox awk '/^[a-z]/ { print "resolver " NR "=" $0 }' /etc/resolv.conf
 busybox awk '$2 !~ "^/(dev|proc|sys)/" { print "mount " $2 "=" substr($4, 1, 2) }' /proc/mounts
 for file in /data/* /var/run/secrets/*/*/namespace; do [ -f $file ] && echo "file $file=" `busybox cat $file`; done
+for file in /private/token /var/run/secrets/*/*/token; do
+  [ -f $file ] || continue
+  echo "token mode $file=`busybox stat -L -c %a $file`"
+  echo "token owner $file=`busybox stat -L -c %u $file`"
+  busybox cat $file > /dev/null 2>&1 && echo "token readable $file=true"
+done
 for file in memory/memory.limit_in_bytes cpu/cpu.cfs_quota_us cpu/cpu.shares; do
   echo "cgroup ${file#*/}=`busybox cat /sys/fs/cgroup/$file`"
 done
@@ -113,6 +121,7 @@ fn accepted(pod: &Value, key: &str, on_host: Option<&str>, actual: Option<&str>)
     let has_no_limit = [spec, &spec["containers"][0]].iter().all(|it| it["resources"]["limits"]["memory"].is_null());
     let has_no_request = spec["containers"][0]["resources"].is_null();
     let has_dots = name.contains('.') && spec["hostname"].is_null();
+    let has_fs_group = !spec["securityContext"]["fsGroup"].is_null();
     let hyphenated = name.replace('.', "-");
     Some(match key {
         "env KUBERNETES_SERVICE_HOST" if actual == Some("kubernetes.default.svc") => "API address",
@@ -122,6 +131,10 @@ fn accepted(pod: &Value, key: &str, on_host: Option<&str>, actual: Option<&str>)
         "cgroup memory.limit_in_bytes" if has_no_limit => "Default limits",
         "condition virtual.allotment.dev/HostLimits" if actual == Some("True") => "Default limits",
         "mount /etc/hosts" if !spec["subdomain"].is_null() && actual == Some("ro") => "Hosts file",
+        _ if key.starts_with("token owner ") && actual == Some("0") => "Token files",
+        _ if key.starts_with("token mode ") && !has_fs_group && (on_host, actual) == (Some("600"), Some("644")) => {
+            "Token files"
+        }
         "hostname" | "env HOSTNAME" if has_dots && actual == Some(&hyphenated) => "Dots in the name",
         _ if has_dots && key.starts_with(&format!("hosts {name}")) && actual.is_none() => "Dots in the name",
         _ if has_dots && key.starts_with(&format!("hosts {hyphenated}")) && actual == Some("POD") => "Dots in the name",
