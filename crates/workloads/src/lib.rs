@@ -23,6 +23,7 @@ mod ownership;
 mod plan;
 mod pods;
 mod replica_set;
+mod sleep;
 mod stateful_set;
 mod status;
 mod template;

@@ -10,7 +10,7 @@ use allotment_machinery::{json, time};
 use jiff::Timestamp;
 
 use crate::pods::{self, Availability};
-use crate::{Action, Controller, Kind, Object, Observed, Plan, Related, Write, ownership, status};
+use crate::{Action, Controller, Kind, Object, Observed, Plan, Related, Write, ownership, sleep, status};
 
 pub(crate) const REPLICA_SET: Controller = Controller {
     name: "replicaset-controller",
@@ -58,6 +58,7 @@ fn decide(observed: &Observed<'_>, kind: Kind, selector: &LabelSelector) -> Plan
         let terminating = terminating.filter(|pod| ownership::is_controlled_by(pod, set) && matches(pod));
         status.set("terminatingReplicas", terminating.count() as i64);
     }
+    sleep::record_pods(&mut status, active.iter().copied(), observed.now);
     status::replace_condition(&mut status, REPLICA_FAILURE, failure_condition(observed));
     let events = observed.failure.map(pods::failure_event).into_iter().collect();
     Plan { writes, status: Some(status), events, requeue_at: availability.next_change(&active) }

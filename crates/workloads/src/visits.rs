@@ -36,6 +36,7 @@ mod tests {
     use crate::deployment::DEPLOYMENT;
     use crate::fake::{Fake, parse};
     use crate::replica_set::REPLICA_SET;
+    use crate::sleep::SLEEPING;
     use crate::stateful_set::STATEFUL_SET;
 
     const ROLLOUTS: &[Controller] = &[DEPLOYMENT, REPLICA_SET, STATEFUL_SET, DAEMON_SET];
@@ -134,6 +135,19 @@ mod tests {
             }
             run(&mut fake);
             assert_eq!(images(&fake), started, "{case}");
+        }
+    }
+
+    #[test]
+    fn workload_says_that_it_sleeps_until_one_of_its_pods_starts() {
+        for kind in [Kind::Deployment, Kind::StatefulSet, Kind::DaemonSet] {
+            let mut fake = asleep(kind, "");
+            assert!(fake.get(kind, "web").condition(SLEEPING).is_some(), "{kind:?}");
+
+            let pod = fake.all(Kind::Pod).remove(0);
+            fake.patch(Kind::Pod, pod.name(), "{'status': {'reason': null}}");
+            fake.converge();
+            assert_eq!(fake.get(kind, "web").condition(SLEEPING), None, "{kind:?}");
         }
     }
 

@@ -5,6 +5,7 @@
 use allotment_fields::Fields as _;
 use allotment_machinery::json::Value;
 use allotment_machinery::{json, time};
+use allotment_workloads::well_known::SLEEPING_REASON;
 use allotment_workloads::{Kind, Object, is_finished};
 use jiff::Timestamp;
 
@@ -56,7 +57,7 @@ impl Mark {
     fn reason(self) -> &'static str {
         match self {
             Mark::Stopping => "Stopping",
-            Mark::Sleeping => "Sleeping",
+            Mark::Sleeping => SLEEPING_REASON,
             Mark::AwaitingQuota => "AwaitingQuota",
             Mark::Moving => "Moving",
             Mark::Restarting => "Restarting",

@@ -10,7 +10,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::history::{self, History, REVISION_LABEL};
 use crate::pods::{self, Availability};
-use crate::{Controller, Event, Kind, Object, Observed, Plan, Related, int_or_percent, ownership, status};
+use crate::{Controller, Event, Kind, Object, Observed, Plan, Related, int_or_percent, ownership, sleep, status};
 use placement::Fit;
 
 pub(crate) const DAEMON_SET: Controller = Controller {
@@ -242,6 +242,8 @@ impl<'a> Daemons<'a> {
         status::set_count(&mut status, "updatedNumberScheduled", count(&[Fit::Run], &|pod| self.is_updated(pod)));
         status::set_count(&mut status, "numberAvailable", available);
         status::set_count(&mut status, "numberUnavailable", desired - available);
+        let pods = self.nodes.values().flat_map(|slot| slot.pods.iter().copied());
+        sleep::record_pods(&mut status, pods, self.now);
         status
     }
 }

@@ -7,6 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::Set;
 use crate::replica_set::REPLICA_FAILURE;
+use crate::sleep::{self, SLEEPING};
 use crate::{Object, Observed, status};
 
 const PROGRESSING: &str = "Progressing";
@@ -99,6 +100,9 @@ impl<'a> Progress<'a> {
             false => ("False", "MinimumReplicasUnavailable", "Deployment does not have minimum availability."),
         };
         self.set_condition(self.condition("Available", status, reason, message));
+
+        let is_sleeping = new.is_some_and(|new| status::condition(new.value.field("status"), SLEEPING).is_some());
+        sleep::record(&mut self.status, is_sleeping, self.now);
     }
 
     /// Sets the conditions of a rollout from the recorded counts. Returns the time at which it would time out.

@@ -12,7 +12,7 @@ use jiff::SignedDuration;
 use crate::history::{self, History, REVISION_LABEL};
 use crate::pods::{self, Availability};
 use crate::{Action, Controller, Event, Failure, Kind, Object, Observed, Plan, Related, Write};
-use crate::{ownership, status};
+use crate::{ownership, sleep, status};
 use claims::{Claims, Obstacle};
 
 pub(crate) const STATEFUL_SET: Controller = Controller {
@@ -282,6 +282,7 @@ impl<'a> Members<'a> {
         status.set("currentRevision", current.name());
         status.set("updateRevision", self.update.name());
         status.set("collisionCount", set.int("status.collisionCount").unwrap_or_default());
+        sleep::record_pods(&mut status, self.pods.values().copied(), self.observed.now);
         status
     }
 
