@@ -133,8 +133,14 @@ pub fn role_refs_message(namespace: &str, spec: &AccessRequestSpec) -> Option<St
 
 /// Returns the signed text of an AccessRequest. The mutating webhook knows neither the UID nor a generated name.
 pub fn message(namespace: &str, spec: &AccessRequestSpec) -> Option<String> {
-    // The callers add these fields to the texts that need them.
-    let spec = AccessRequestSpec { role_refs: Vec::new(), secret_format: None, subject: None, ..spec.clone() };
+    // The callers add these fields to the texts that need them. None needs `wakes_on_write`, which grants nothing.
+    let spec = AccessRequestSpec {
+        role_refs: Vec::new(),
+        secret_format: None,
+        subject: None,
+        wakes_on_write: None,
+        ..spec.clone()
+    };
     let mut spec = serde_json::to_value(spec).ok()?;
     spec.sort_all_objects();
     Some(format!("accessrequests/{namespace}/{spec}"))

@@ -45,6 +45,8 @@ pub const ACCESS_EPOCH: &str = "allotment.dev/access-epoch";
 pub const ACCESS_USERS: &str = "allotment.dev/access-users";
 /// Annotation of such a ServiceAccount that passes webhooks and token Secrets to it (`inherit`) or from it (`bequeath`).
 pub const ACCESS_HANDOVER: &str = "allotment.dev/access-handover";
+/// Annotation of such a ServiceAccount: `"true"` if its writes wake a virtual cluster that sleeps until a visit.
+pub const ACCESS_WAKES: &str = "allotment.dev/access-wakes";
 /// Annotation of a webhook or a token Secret in a logical cluster that names the ServiceAccount with which it ends.
 pub const ACCESS_ORIGIN: &str = "allotment.dev/access";
 /// ServiceAccount in that namespace whose epoch is part of every token that a virtual cluster's Pods get.
@@ -167,6 +169,14 @@ pub const ACCESS_SECRET: &str = "cluster.openmcp.cloud/access-secret";
 
 /// Annotation on an AccessRequest's Secret: a digest of the Cluster's address and CA.
 pub const ENDPOINT: &str = "cluster.openmcp.cloud/endpoint";
+/// Annotation on the Secret of a GitOps tool: a JSON object with the labels that it has got for its AccessRequest.
+pub const SECRET_LABELS: &str = "cluster.openmcp.cloud/labels";
+/// Label on the Secret of a GitOps tool: the team that has the cluster.
+pub const TEAM_LABEL: &str = "allotment.dev/team";
+/// Label on the Secret of a GitOps tool: the name of the ClusterRequest, by which users know the cluster.
+pub const CLUSTER_LABEL: &str = "allotment.dev/cluster";
+/// Label on the Secret of a GitOps tool: the namespace of the ClusterRequest or Cluster.
+pub const NAMESPACE_LABEL: &str = "allotment.dev/namespace";
 /// Annotation on an OIDC AccessRequest's Secret: space-separated scopes to request in addition to `openid`.
 pub const OIDC_SCOPES: &str = "cluster.openmcp.cloud/oidc-scopes";
 

@@ -317,7 +317,7 @@ async fn serve_tenant(
     cx.manager = endpoints::manager_name(query.text("fieldManager"), user_agent);
     let route = Route::of(&cx, &parts.method);
     if sleep::is_followed(&cx)
-        && let Err(error) = Box::pin(sleep::record(&cx, route.as_ref(), query)).await
+        && let Err(error) = Box::pin(sleep::record(&cx, route.as_ref(), parts, query)).await
     {
         return status_response(&error, errors_accept(parts));
     }

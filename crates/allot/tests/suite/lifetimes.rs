@@ -14,10 +14,12 @@ use serde_json::{Value, json};
 
 use crate::create_cluster::check_command;
 use crate::garden::Verb::{Create, Get, Merge};
-use crate::garden::{Garden, builtin};
+use crate::garden::{Garden, User, builtin};
 use crate::harness::{
     Server, TestEnv, allot, client, client_from, code, kube_apiserver_in_soak, run, signal, wait_for, wait_for_deletion,
 };
+
+const ARGO_CD_TYPE: &str = "argocd.argoproj.io/secret-type";
 
 fn object(kind: &str, name: &str, spec: Value) -> Value {
     json!({"apiVersion": API_VERSION, "kind": kind, "metadata": {"namespace": "default", "name": name}, "spec": spec})
@@ -48,6 +50,24 @@ fn argo_kubeconfig(secret: &Secret) -> String {
 
 async fn list_status(kubeconfig: &str) -> u16 {
     code(Api::<ConfigMap>::namespaced(client_from(kubeconfig).await, "default").list(&ListParams::default()).await)
+}
+
+/// The labels of the request reach its Secret and leave it again, and a label that a user has added there stays.
+async fn check_secret_labels(admin: &User, tenant: &User, request: &Value, secret: &Secret) {
+    for (key, value) in [(ARGO_CD_TYPE, "cluster"), ("preview", "true"), ("allotment.dev/cluster", "pr")] {
+        assert_eq!(secret.labels()[key], value);
+    }
+
+    let label = |labels: Value| Merge(json!({"metadata": {"labels": labels}}));
+    admin.can(label(json!({"own": "kept"})), &builtin("Secret", "default/argo-kubeconfig")).await;
+    let change = || label(json!({"preview": null, "stage": "demo"}));
+    tenant.cannot(change(), request, &["cannot update Secrets"]).await;
+    admin.can(change(), request).await;
+
+    let secrets = Api::<Secret>::namespaced(admin.0.clone(), "default");
+    let changed = wait_for(&secrets, "argo-kubeconfig", |it| it.labels().contains_key("stage")).await;
+    assert_eq!(changed.labels().get("preview"), None);
+    assert_eq!(changed.labels()["own"], "kept");
 }
 
 #[tokio::test]
@@ -104,14 +124,16 @@ async fn preview_cluster_is_limited_registered_and_deleted_with_its_access() {
     assert_eq!(tenant.can(edit(json!({"lifetime": null})), &request).await["spec"]["lifetime"], "3h");
     tenant.cannot(edit(json!({"purposes": ["mcp"]})), &request, &["cannot remove Purpose"]).await;
 
-    let (argo, secrets) = (access("argo", "ArgoCD"), Api::<Secret>::namespaced(admin.0.clone(), "default"));
+    let secrets = Api::<Secret>::namespaced(admin.0.clone(), "default");
+    let mut argo = access("argo", "ArgoCD");
+    argo["metadata"]["labels"] = json!({"preview": "true", ARGO_CD_TYPE: "repository"});
     tenant.cannot(Create, &argo, &["cannot create Secrets"]).await;
     admin.can(Create, &argo).await;
     let widen = || edit(json!({"permissions": [permission("default"), permission("kube-public")]}));
     tenant.cannot(widen(), &argo, &["cannot update Secrets"]).await;
     admin.cannot(edit(json!({"secretFormat": "Flux"})), &argo, &["immutable"]).await;
     let first = wait_for(&secrets, "argo-kubeconfig", |it| text(it, "namespaces") == "default").await;
-    assert_eq!(first.metadata.labels.as_ref().expect("labels")["argocd.argoproj.io/secret-type"], "cluster");
+    check_secret_labels(admin, &tenant, &argo, &first).await;
     bind("edit").await;
     tenant.can(widen(), &argo).await;
     wait_for(&secrets, "argo-kubeconfig", |it| text(it, "namespaces") == "default,kube-public").await;

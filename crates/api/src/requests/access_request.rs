@@ -63,13 +63,25 @@ pub struct AccessRequestSpec {
     #[schemars(length(max = 64))]
     pub role_refs: Vec<AccessRoleRef>,
     /// The GitOps tool that reads the Secret. The Secret gets that tool's keys and labels in addition to the usual
-    /// ones. It needs the type `Token`, and the permission to create Secrets in this namespace. It cannot be changed.
+    /// ones, and the labels of the AccessRequest. It needs the type `Token`, and the permission to create Secrets in
+    /// this namespace. It cannot be changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_format: Option<SecretFormat>,
     /// The person or group that gets the access, in a logical or virtual cluster. There is then no Secret: each
     /// person exchanges their login for a token with their own name. It cannot be changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<AccessSubject>,
+    /// Whether a write with this access wakes a virtual cluster that sleeps until a visit, and keeps it awake. Defaults
+    /// to true if `secretFormat` is `ArgoCD`, because its syncs wait for healthy Pods, and otherwise to false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wakes_on_write: Option<bool>,
+}
+
+impl AccessRequestSpec {
+    /// Returns `wakesOnWrite` or its default.
+    pub fn wakes_on_write(&self) -> bool {
+        self.wakes_on_write.unwrap_or(self.secret_format == Some(SecretFormat::ArgoCd))
+    }
 }
 
 /// The GitOps tool that reads a Secret: `ArgoCD` or `Flux`.

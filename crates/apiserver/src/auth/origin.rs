@@ -48,6 +48,8 @@ pub(super) const MAX_MANAGED_LIFETIME_SECS: i64 = 24 * 3600;
 /// The claim that lifts [`MAX_MANAGED_LIFETIME_SECS`]. Only callers in the server's process can obtain it.
 pub(super) const LONG_LIVED: &str = "allotment.dev/long-lived";
 
+/// The annotation of a managed account whose writes wake a cluster that sleeps until a visit.
+const WAKES: &str = "allotment.dev/access-wakes";
 /// The name of the Pod account, after the prefix of managed accounts.
 const POD_ACCOUNT: &str = "pods";
 const SUSPENDED: &str = "is suspended until the person who obtained it signs in again";
@@ -178,6 +180,14 @@ pub(super) fn of_user(user: &UserInfo) -> Option<BoundObject> {
         [name, uid] => Some(BoundObject { name: name.clone(), uid: uid.clone() }),
         _ => None,
     }
+}
+
+/// Returns whether the caller's writes wake a cluster that sleeps until a visit.
+pub(crate) async fn wakes_on_write(cx: &Context) -> Result<bool, ApiError> {
+    let Some(managed) = cx.server.managed_accounts(&cx.tenant) else { return Ok(false) };
+    let Some(origin) = of_user(&cx.user) else { return Ok(false) };
+    let account = managed.live_account(&cx.server, &cx.tenant, &origin.name).await.map_err(lookup_failed)?;
+    Ok(account.is_some_and(|account| account.annotation(WAKES) == Some("true")))
 }
 
 /// Returns the origin of a token that the caller requests. `is_for_pod` says whether the token is bound to a Pod.

@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
+use http::request::Parts;
+
 use super::{Route, extensions, service_unavailable};
-use crate::auth::EXTRA_POD_NAME;
+use crate::auth::{EXTRA_POD_NAME, origin};
 use crate::query::Query;
 use crate::server::{Context, NeededPods};
+use crate::service::FromPod;
 use crate::status::ApiError;
 
 /// The groups whose writes are only questions. Dashboards send them all the time.
@@ -33,14 +36,14 @@ pub(crate) fn is_followed(cx: &Context) -> bool {
 }
 
 /// Records a request that writes or needs a Pod, and waits if it wakes the tenant.
-pub(crate) async fn record(cx: &Context, route: Option<&Route>, query: &Query) -> Result<(), ApiError> {
+pub(crate) async fn record(cx: &Context, route: Option<&Route>, parts: &Parts, query: &Query) -> Result<(), ApiError> {
     let info = &cx.info;
     let host = super::host(cx)?;
     let needs = match route {
         Some(Route::Relay(_)) => NeededPods::One(&info.namespace, &info.name),
         Some(Route::Port) => NeededPods::All,
         Some(Route::Extension) if extensions::api_service(cx).await?.is_some() => NeededPods::All,
-        None if is_write(cx, query) && host.wakes_on_visit(&cx.tenant.tenant) => {
+        None if is_write(cx, query) && host.wakes_on_visit(&cx.tenant.tenant) && !wakes_on_write(cx, parts).await? => {
             cx.wake.defer_to_webhooks();
             return Ok(());
         }
@@ -63,6 +66,15 @@ fn is_write(cx: &Context, query: &Query) -> bool {
     !matches!(cx.info.verb, "get" | "list" | "watch")
         && query.get("dryRun").is_none()
         && !REVIEW_GROUPS.contains(&cx.info.group.as_str())
+}
+
+/// Returns whether the caller's writes are activity even in a tenant that sleeps until a visit.
+async fn wakes_on_write(cx: &Context, parts: &Parts) -> Result<bool, ApiError> {
+    // A token Secret has the origin of its installer. A Pod that renews a Lease with one would prevent every sleep.
+    if parts.extensions.get::<FromPod>().is_some() {
+        return Ok(false);
+    }
+    origin::wakes_on_write(cx).await
 }
 
 fn needs_conversion(cx: &Context) -> bool {

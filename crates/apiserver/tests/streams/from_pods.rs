@@ -19,7 +19,7 @@ const IN_CLUSTER: &str = "https://kubernetes.default.svc.cluster.local";
 const DISCOVERY: &str = "/.well-known/openid-configuration";
 
 /// Sends all further requests to a listener for Pods.
-async fn enter(cluster: &mut Cluster) -> DropGuard {
+pub(super) async fn enter(cluster: &mut Cluster) -> DropGuard {
     let (socket, stop) = (TcpListener::bind("127.0.0.1:0").await.expect("a port"), CancellationToken::new());
     cluster.address = socket.local_addr().expect("an address");
     let (service, tls) = (PodService::new(cluster.fixture.server.clone()), Some(cluster.tls.clone()));

@@ -6,6 +6,7 @@ use allotment_fields::Fields as _;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
 
+use super::from_pods::enter;
 use super::{CLUSTER, CORE, Cluster, soon};
 use crate::admission::server::WebhookServer;
 
@@ -76,6 +77,47 @@ async fn write_wakes_the_cluster_only_for_a_webhook_and_waits_for_it() {
         tokio::join!(biased; create(&cluster, "configmaps"), start_webhook(&cluster));
         assert_eq!(server.take_requests().len(), 1, "{configurations}");
     }
+}
+
+/// Creates a managed account that may do everything, and returns its `Authorization` header.
+async fn grant(cluster: &Cluster, name: &str, wakes: &str) -> String {
+    let accounts = format!("{CORE}/serviceaccounts");
+    let metadata = json!({"name": name, "annotations": {"allotment.dev/access-wakes": wakes}});
+    cluster.fixture.create(&accounts, json!({"metadata": metadata})).await;
+
+    let binding = json!({"metadata": {"name": name}, "roleRef": {"kind": "ClusterRole", "name": "alice"},
+        "subjects": [{"kind": "ServiceAccount", "namespace": "default", "name": name}]});
+    cluster.fixture.create(&format!("{CLUSTER}/apis/rbac.authorization.k8s.io/v1/clusterrolebindings"), binding).await;
+
+    let token = cluster.fixture.create(&format!("{accounts}/{name}/token"), json!({"spec": {}})).await;
+    format!("Bearer {}", token.text("status.token"))
+}
+
+async fn create_as(cluster: &Cluster, authorization: &str, path: &str, name: &str) {
+    let headers = [JSON[0], ("authorization", authorization)];
+    let body = json!({"metadata": {"name": name}}).to_string();
+    let response = cluster.send_anonymous("POST", &format!("{CORE}/{path}"), &headers, &body).await;
+    assert_eq!(response.status(), 201, "{name}");
+}
+
+#[tokio::test]
+async fn write_wakes_the_cluster_if_its_access_says_so() {
+    let mut cluster = Cluster::start().await;
+    cluster.fixture.server.set_managed_accounts("default", "access-");
+    let argo = grant(&cluster, "access-argo", "true").await;
+    let ci = grant(&cluster, "access-ci", "").await;
+    cluster.host.awaits_visit.store(true, Ordering::SeqCst);
+
+    create_as(&cluster, &ci, "configmaps", "other-access").await;
+    create_as(&cluster, &argo, "configmaps?dryRun=All", "dry-run").await;
+    assert!(is_asleep(&cluster));
+    create_as(&cluster, &argo, "configmaps", "sync").await;
+    assert!(!is_asleep(&cluster));
+
+    cluster.host.awaits_visit.store(true, Ordering::SeqCst);
+    let _listener = enter(&mut cluster).await;
+    create_as(&cluster, &argo, "configmaps", "from-pod").await;
+    assert!(is_asleep(&cluster));
 }
 
 #[tokio::test]

@@ -230,6 +230,7 @@ impl RoleAccess<'_> {
         let spec = &mut desired.spec;
         if !is_obsolete {
             spec.secret_format = existing.spec.secret_format;
+            spec.wakes_on_write = existing.spec.wakes_on_write;
             if self.role.is_none() {
                 spec.permissions.clone_from(&existing.spec.permissions);
                 spec.role_refs.clone_from(&existing.spec.role_refs);

@@ -1,13 +1,15 @@
 //! The keys and labels that Argo CD and Flux read from an AccessRequest's Secret.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use allotment_api::names::SECRET_LABELS;
 use allotment_api::requests::{AccessRequest, SecretFormat};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
+use kube::api::ObjectMeta;
 use serde_json::json;
 
 use crate::contract::Endpoint;
@@ -41,6 +43,32 @@ pub(super) fn add_format(
     }
     let entries = entries.into_iter().map(|(key, text)| (key.to_owned(), ByteString(text.into_bytes())));
     secret.data.get_or_insert_default().extend(entries);
+}
+
+/// Adds the labels by which the tool selects the Secret, and records them.
+pub(super) fn add_labels(secret: &mut Secret, labels: BTreeMap<String, String>) {
+    if labels.is_empty() {
+        return;
+    }
+    secret.annotations_mut().insert(SECRET_LABELS.to_owned(), json!(labels).to_string());
+    secret.labels_mut().extend(labels);
+}
+
+/// Returns the labels that [`add_labels`] has added. The Secret's other labels may be a user's.
+pub(crate) fn recorded_labels(secret: &ObjectMeta) -> BTreeMap<String, String> {
+    let record = secret.annotations.as_ref().and_then(|annotations| annotations.get(SECRET_LABELS));
+    record.and_then(|record| serde_json::from_str(record).ok()).unwrap_or_default()
+}
+
+/// Returns `existing` without the recorded labels that `desired` lacks.
+pub(super) fn without_stale_labels(existing: &Secret, desired: &Secret) -> Secret {
+    let mut secret = existing.clone();
+    for key in recorded_labels(&existing.metadata).keys() {
+        if !desired.labels().contains_key(key) {
+            secret.labels_mut().remove(key);
+        }
+    }
+    secret
 }
 
 /// Returns the entries that depend on the permissions. If `namespaces` is empty, Argo CD watches the whole cluster.

@@ -1,6 +1,6 @@
 //! The AccessRequest controller. It applies the plans of `allotment_core::access` to the platform and target clusters.
 
-mod gitops;
+pub(crate) mod gitops;
 mod request;
 mod secret;
 mod standby;

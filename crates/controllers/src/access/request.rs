@@ -401,8 +401,9 @@ impl AccessController {
                     changed.insert(cluster.uid.clone(), record);
                     observation = self.change(&cluster, &admin, &access_uid, &takes, &gives).await?;
                 }
-                AccessPlan::Mint { cluster, service_account, lifetime_secs, secret } => {
-                    match self.write_token(&request, &cluster, &service_account, lifetime_secs, &secret).await? {
+                AccessPlan::Mint { cluster, service_account, lifetime_secs, secret, labels } => {
+                    match self.write_token(&request, &cluster, &service_account, lifetime_secs, &secret, labels).await?
+                    {
                         TokenDelivery::Written(endpoint) => observation.set_endpoint(Some(endpoint)),
                         TokenDelivery::Rejected(server) => {
                             observation = Observation::NotEnforced(AccessReason::TokenRejected, server);

@@ -1,5 +1,7 @@
 //! Authorizes an AccessRequest and resolves its target Cluster.
 
+use std::collections::BTreeMap;
+
 use allotment_api::names;
 use allotment_api::reasons::{AccessReason, ConditionType};
 use allotment_api::requests::{
@@ -43,6 +45,8 @@ pub(crate) struct Allowed {
     pub(crate) users: Option<String>,
     /// When such a cluster suspends the tokens of the one person who uses the access.
     pub(crate) suspension: Option<Timestamp>,
+    /// The labels by which a GitOps tool selects the Secret.
+    pub(crate) secret_labels: BTreeMap<String, String>,
 }
 
 /// A tenant's prefix that has not been checked against existing objects in the target cluster.
@@ -129,6 +133,7 @@ pub(crate) fn authorize(index: &RequestIndex, request: &AccessRequest, now: Time
         method,
         users: None,
         suspension: None,
+        secret_labels: super::secret_labels::desired(index, request),
     };
     // Only the platform's own API server can suspend or end the tokens of one person.
     if super::personal::is_logical(cluster) {

@@ -290,7 +290,7 @@ fn deliver(
         if secret.holds.is_some_and(|type_| type_ != access_type(Some(subject))) {
             return delete_secret(request, secret);
         }
-        let is_fresh = is_current(request, secret, &allowed.target, Some(subject), observed.now);
+        let is_fresh = is_current(request, secret, allowed, Some(subject), observed.now);
         // A Cluster's address and CA can change at any time without an event.
         let has_endpoint = secret.endpoint == state.endpoint;
         // A token does not work for a ServiceAccount that was recreated under the same name.
@@ -312,6 +312,7 @@ fn deliver(
             service_account: remote_objects::service_account(uid),
             lifetime_secs: lifetime(observed),
             secret,
+            labels: allowed.secret_labels.clone(),
         },
     }
 }
@@ -400,7 +401,7 @@ fn requeue_if_current(
         return Some(next_check(last_check.at, ttl_end(request)));
     }
     let secret = observed.secret?;
-    if !is_current(request, secret, &allowed.target, subject, observed.now) {
+    if !is_current(request, secret, allowed, subject, observed.now) {
         return None;
     }
     if status.access != Some(access_info(request, secret, &allowed.target)) {
@@ -427,14 +428,15 @@ pub(super) fn is_granted(request: &AccessRequest) -> bool {
 fn is_current(
     request: &AccessRequest,
     secret: &ObservedSecret,
-    target: &TargetCluster,
+    allowed: &Allowed,
     subject: Option<Subject<'_>>,
     now: Timestamp,
 ) -> bool {
-    if !secret.owned || secret.cluster_uid != target.uid || secret.holds != Some(access_type(subject)) {
+    if !secret.owned || secret.cluster_uid != allowed.target.uid || secret.holds != Some(access_type(subject)) {
         return false;
     }
     match subject {
+        Some(Subject::ServiceAccount) if secret.labels != allowed.secret_labels => false,
         Some(Subject::ServiceAccount) => {
             // A token that lasts until the end of `spec.ttl` needs no renewal.
             let lasts_until_end = ttl_end(request).is_some_and(|end| end <= secret.expires_at);

@@ -32,6 +32,7 @@ mod renewal;
 pub mod reserved_rules;
 mod revocation;
 mod role_refs;
+mod secret_labels;
 mod secret_reader;
 mod shared_files;
 mod sign_ins;

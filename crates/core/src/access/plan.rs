@@ -1,6 +1,6 @@
 //! The inputs and outputs of access decisions.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use allotment_api::reasons::AccessReason;
@@ -97,6 +97,8 @@ pub struct ObservedSecret {
     pub holds: Option<AccessType>,
     /// The digest of the stored address and CA, comparable to [`RemoteState::endpoint`].
     pub endpoint: String,
+    /// The labels that the platform has written for a GitOps tool, from the annotation that records them.
+    pub labels: BTreeMap<String, String>,
     /// A description of unsafe or inconsistent content in the kubeconfig. It matters only for delegated access.
     pub fault: Option<String>,
     /// The OIDC issuer URL and client ID.
@@ -235,6 +237,8 @@ pub enum AccessPlan {
         lifetime_secs: i64,
         /// Name of the Secret in the AccessRequest's namespace.
         secret: String,
+        /// The labels by which a GitOps tool selects the Secret.
+        labels: BTreeMap<String, String>,
     },
     /// Create or replace the Secret with the OIDC configuration, then decide again.
     Describe {

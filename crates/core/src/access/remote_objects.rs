@@ -86,9 +86,12 @@ pub(crate) fn desired(request: &AccessRequest, uid: &str, subject: Subject<'_>) 
         Some(namespace) => json!({ "name": name, "namespace": namespace, "labels": labels }),
         None => json!({ "name": name, "labels": labels }),
     };
-    let account = json!({
+    let mut account = json!({
         "apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata(Some(names::ACCESS_NAMESPACE)),
     });
+    if request.spec.wakes_on_write() {
+        account.set_entry("metadata.annotations", names::ACCESS_WAKES, "true");
+    }
     let mut objects = match subject {
         Subject::ServiceAccount | Subject::Personal(_) => vec![account],
         Subject::User(_) => Vec::new(),
@@ -279,26 +282,32 @@ fn new_namespaces(request: &AccessRequest, uid: &str, subject: Subject<'_>, stat
     missing
 }
 
-/// Returns the write that gives an account a new epoch, or the desired list of users.
+/// Returns the write that gives an account a new epoch, or its desired annotations.
 fn update_account(desired: &Value, existing: &Value, next_epoch: Option<String>) -> Option<Change> {
-    let users = users_of(desired);
-    if next_epoch.is_none() && users == users_of(existing) {
+    let mut changed = vec![names::ACCESS_USERS, names::ACCESS_WAKES];
+    changed.retain(|key| annotation_of(desired, key) != annotation_of(existing, key));
+    if next_epoch.is_none() && changed.is_empty() {
         return None;
     }
-    // An apply removes the epoch if it omits it, but not a list that the account was created with.
+
+    // An apply removes the epoch if it omits it, but not an annotation that the account was created with.
     let mut account = match next_epoch.or(epoch(existing).map(str::to_owned)) {
         Some(epoch) => with_epoch(desired, epoch),
         None => desired.clone(),
     };
-    if users != users_of(existing) {
-        account.set_entry("metadata.annotations", names::ACCESS_USERS, users);
+    for key in changed {
+        account.set_entry("metadata.annotations", key, annotation_of(desired, key));
     }
     *account.field_mut("metadata.uid") = existing.field("metadata.uid").clone();
     Some(Change::Apply(account))
 }
 
+fn annotation_of<'a>(account: &'a Value, key: &str) -> &'a str {
+    account.entry("metadata.annotations", key).unwrap_or_default()
+}
+
 pub(super) fn users_of(account: &Value) -> &str {
-    account.entry("metadata.annotations", names::ACCESS_USERS).unwrap_or_default()
+    annotation_of(account, names::ACCESS_USERS)
 }
 
 /// Returns the deletions for all objects. The ServiceAccount comes first, which invalidates its tokens immediately.

@@ -6,6 +6,7 @@ mod delegated;
 mod departures;
 mod epochs;
 mod fixture;
+mod gitops;
 mod lifetimes;
 mod oidc;
 mod prefix_ownership;

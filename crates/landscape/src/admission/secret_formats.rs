@@ -1,6 +1,7 @@
 //! The admission plugin for an AccessRequest's `spec.secretFormat`.
 //!
-//! A GitOps tool acts on the Secrets in its namespace, so only a user who could write such a Secret may request one.
+//! A GitOps tool acts on the Secrets in its namespace, so only a user who could write such a Secret may request one, or
+//! change the labels that it gets.
 
 use std::sync::Arc;
 
@@ -40,9 +41,14 @@ impl SecretFormats {
     async fn denial(&self, request: &AdmissionRequest<'_>) -> Result<Option<Denial>, LookupError> {
         let new = request.object.entry("spec", FIELD);
         let old = request.old.entry("spec", FIELD);
-        if new.or(old).is_none() || !writes_object(request) || !changes_spec(request) {
+        if new.or(old).is_none() || !writes_object(request) {
             return Ok(None);
         }
+        let changes_labels = request.object.field("metadata.labels") != request.old.field("metadata.labels");
+        if !changes_spec(request) && !changes_labels {
+            return Ok(None);
+        }
+
         let invalid =
             |detail: &str| Denial::Invalid(vec![FieldError::forbidden(&Path::new("spec").child(FIELD), detail)]);
         let is_update = !request.old.is_null();

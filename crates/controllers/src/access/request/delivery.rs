@@ -1,5 +1,7 @@
 //! Writes and deletes the Secret that delivers an AccessRequest's credentials.
 
+use std::collections::BTreeMap;
+
 use allotment_api::names::{ACCESS_BY, READABLE_SECRET, access_secret};
 use allotment_api::reasons::EventReason;
 use allotment_api::requests::{AccessRequest, OidcIssuer};
@@ -12,6 +14,7 @@ use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::{Api, Resource as _, ResourceExt};
 
 use super::{AccessController, CLUSTER_TIMEOUT};
+use crate::access::gitops;
 use crate::access::secret::{self, Credential};
 use crate::contract::records;
 use crate::error::ControllerError;
@@ -37,6 +40,7 @@ impl AccessController {
         account: &ObjectKey,
         lifetime_secs: i64,
         name: &str,
+        labels: BTreeMap<String, String>,
     ) -> Result<TokenDelivery, ReconcileError> {
         let issued = async {
             let Some(admin) = self.admin(target).await? else { return Ok(None) };
@@ -53,7 +57,8 @@ impl AccessController {
         }
         let credential = Credential::Token(&token.token, token.expires);
         let digest = self.digest(request, &admin.endpoint);
-        let desired = secret::render(request, name, target, &admin.endpoint, &credential, &digest);
+        let mut desired = secret::render(request, name, target, &admin.endpoint, &credential, &digest);
+        gitops::add_labels(&mut desired, labels);
         self.write_secret(request, desired).await?;
         Ok(TokenDelivery::Written(digest))
     }
@@ -146,6 +151,11 @@ impl AccessController {
                 if !own || !is_opaque(&existing) {
                     return Ok(None);
                 }
+
+                // An apply does not remove the labels that the Secret was created with.
+                let pruned = gitops::without_stale_labels(&existing, desired);
+                let existing = Writer::new(MANAGER).update(&secrets, &existing, &pruned).await?.unwrap_or(existing);
+
                 let mut desired = desired.clone();
                 desired.metadata.resource_version = existing.resource_version();
                 desired.metadata.uid = existing.uid();

@@ -12,6 +12,7 @@ use kube::api::ObjectMeta;
 use kube::{Resource, ResourceExt};
 
 use super::kubeconfig::kubeconfig_fault;
+use crate::access::gitops::recorded_labels;
 use crate::tokens::TokenFacts;
 
 pub(crate) const OPAQUE: &str = "Opaque";
@@ -82,6 +83,7 @@ impl AccessSecret {
             cluster_uid: self.annotations().get(LIVE_IN).cloned().unwrap_or_default(),
             holds: self.holds,
             endpoint: self.annotations().get(ENDPOINT).cloned().unwrap_or_default(),
+            labels: recorded_labels(&self.metadata),
             fault: self.fault.clone(),
             issuer: self.issuer.clone(),
             extra_scopes: self

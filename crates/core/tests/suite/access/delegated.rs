@@ -256,6 +256,7 @@ fn provider_gets_no_access_to_foreign_secrets() {
         cluster_uid: String::new(),
         holds: Some(AccessType::Token),
         endpoint: String::new(),
+        labels: std::collections::BTreeMap::new(),
         fault: None,
         issuer: None,
         extra_scopes: Vec::new(),

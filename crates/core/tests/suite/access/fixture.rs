@@ -185,7 +185,7 @@ impl Fixture {
                     }
                     remote = None;
                 }
-                AccessPlan::Mint { cluster, service_account, lifetime_secs, secret } => {
+                AccessPlan::Mint { cluster, service_account, lifetime_secs, secret, labels } => {
                     let id = ("ServiceAccount".to_owned(), service_account);
                     let account =
                         self.remote[&cluster.uid].get(&id).expect("the ServiceAccount exists")["metadata"]["uid"]
@@ -199,6 +199,7 @@ impl Fixture {
                         opaque: true,
                         cluster_uid: cluster.uid.clone(),
                         holds: Some(AccessType::Token),
+                        labels,
                         endpoint: self.endpoint.clone(),
                         fault: None,
                         issuer: None,
@@ -218,6 +219,7 @@ impl Fixture {
                         opaque: true,
                         cluster_uid: cluster.uid.clone(),
                         holds: Some(AccessType::Oidc),
+                        labels: BTreeMap::new(),
                         endpoint: self.endpoint.clone(),
                         fault: None,
                         issuer: Some((issuer.issuer, issuer.client_id)),
@@ -270,6 +272,7 @@ impl Fixture {
             opaque: true,
             cluster_uid: cluster.uid.clone(),
             holds: None,
+            labels: BTreeMap::new(),
             endpoint: String::new(),
             fault: None,
             issuer: None,
