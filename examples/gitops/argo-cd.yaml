@@ -18,6 +18,8 @@ kind: AccessRequest
 metadata:
   name: team-a-shop
   namespace: argocd
+  labels:
+    preview: "true"
 spec:
   requestRef:
     name: shop

@@ -38,14 +38,20 @@ pub(crate) enum Requirement {
     ClusterApi,
     Flux,
     CertManager,
+    ArgoCd,
 }
 
-/// The programs that only a few long tests need. Each takes minutes to build.
-pub(crate) const RARE_PROGRAMS: [Requirement; 4] =
-    [Requirement::PreviousKubernetes, Requirement::ClusterApi, Requirement::Flux, Requirement::CertManager];
+/// The programs that only a few long tests need. Each is large, or takes minutes to build.
+pub(crate) const RARE_PROGRAMS: [Requirement; 5] = [
+    Requirement::PreviousKubernetes,
+    Requirement::ClusterApi,
+    Requirement::Flux,
+    Requirement::CertManager,
+    Requirement::ArgoCd,
+];
 
 /// The words that name a requirement in the reason of an `#[ignore]` attribute.
-const KEYWORDS: [(Requirement, &[&str]); 14] = [
+const KEYWORDS: [(Requirement, &[&str]); 15] = [
     (Requirement::Clients, &["python", "kubectl", "helm"]),
     (Requirement::Utilities, &["openssl", "xz"]),
     (Requirement::Registry, &["docker-registry"]),
@@ -60,6 +66,7 @@ const KEYWORDS: [(Requirement, &[&str]); 14] = [
     (Requirement::ClusterApi, &["cluster api"]),
     (Requirement::Flux, &["flux"]),
     (Requirement::CertManager, &["cert-manager"]),
+    (Requirement::ArgoCd, &["argo cd"]),
 ];
 
 /// Environment variables that name programs. The value of `PATH` is a directory to search first.
@@ -90,7 +97,7 @@ impl Requirement {
     fn dependencies(self) -> &'static [Self] {
         match self {
             Self::Browser => &[Self::Clients, Self::Utilities, Self::Nodejs],
-            Self::Kubernetes => &[Self::Go],
+            Self::Kubernetes | Self::ArgoCd => &[Self::Go],
             Self::Kubelet => &[Self::Clients, Self::Registry, Self::PackagedKubernetes, Self::Kubernetes, Self::Root],
             Self::Conformance => &[Self::Kubelet],
             Self::PreviousKubernetes | Self::ClusterApi | Self::Flux | Self::CertManager => &[Self::Kubernetes],
@@ -120,6 +127,7 @@ impl Requirement {
             Self::ClusterApi => "Cluster API",
             Self::Flux => "Flux",
             Self::CertManager => "cert-manager",
+            Self::ArgoCd => "Argo CD and Redis",
         }
     }
 
@@ -150,7 +158,7 @@ impl Requirement {
                 (conda || ["cargo-deny", "actionlint"].into_iter().all(is_installed), MICROMAMBA.into())
             }
             Self::Mdbook => (conda || is_installed("mdbook"), MICROMAMBA.into()),
-            Self::PackagedKubernetes => (conda, MICROMAMBA.into()),
+            Self::PackagedKubernetes | Self::ArgoCd => (conda, MICROMAMBA.into()),
             Self::Go => (system::has_go() || (is_x86 && (apt || is_installed("go"))), system::install_hint("go")),
             Self::Root => return node::check_privileges(),
             Self::Kubelet => {
@@ -199,6 +207,7 @@ impl Requirement {
             Self::ClusterApi => go::build_cluster_api(&assets::kubernetes()?).map(none)?,
             Self::Flux => go::build_flux(&assets::kubernetes()?).map(none)?,
             Self::CertManager => go::build_cert_manager(&assets::kubernetes()?).map(none)?,
+            Self::ArgoCd => variable("ALLOTMENT_ARGO_CD", packages::argo_cd()?),
         })
     }
 }

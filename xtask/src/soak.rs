@@ -40,7 +40,7 @@ pub(crate) enum Part {
     Cases,
     /// Every end-to-end test on kube-apiserver
     External,
-    /// The tests that take minutes, or need Cluster API, Flux, Kubernetes 1.35 or Java
+    /// The tests that take minutes, or need Cluster API, Flux, Argo CD, Kubernetes 1.35 or Java
     Slow,
     /// The tests that need the whole machine
     Scale,

@@ -30,6 +30,11 @@ pub(crate) const TRAEFIK: &str = "traefik=3.7.1";
 /// The release that [`TRAEFIK`] supports, as a Go module, and the module's checksum.
 const GATEWAY_API: &str = "sigs.k8s.io/gateway-api@v1.5.1";
 const GATEWAY_API_SUM: &str = "h1:RqVRIlkhLhUO8wOHKTLnTJA6o/1un4po4/6M1nRzdd0=";
+/// The package `argocd-cli` also has Argo CD's servers.
+const ARGO_CD: &[&str] = &["argocd-cli=3.4.3", "redis-server=8.8.0"];
+/// The same release as a Go module, which has the CRDs, and the module's checksum.
+const ARGO_CD_MODULE: &str = "github.com/argoproj/argo-cd/v3@v3.4.3";
+const ARGO_CD_SUM: &str = "h1:JiVWV6WfA0SlLhN+9ppMMutKDBEnf283YLmZEQq1ivc=";
 
 /// Installs any missing programs, and returns the parent of their directories.
 pub(crate) fn install() -> Result<PathBuf> {
@@ -57,6 +62,17 @@ pub(crate) fn install_traefik() -> Result<()> {
         fs::create_dir(dir)?;
         output(Command::new("cp").args(["--recursive", "--no-preserve=mode"]).arg(crds).arg(dir.join("crds"))).map(drop)
     })
+}
+
+/// Installs Argo CD and Redis, and returns the parent of `bin` and `crds`.
+pub(crate) fn argo_cd() -> Result<PathBuf> {
+    let dir = assets_dir()?.join("argo-cd");
+    ensure_installed(&dir, ARGO_CD, |dir, packages| {
+        unpack_conda(dir, packages)?;
+        let crds = super::go::download(ARGO_CD_MODULE, ARGO_CD_SUM)?.join("manifests/crds");
+        output(Command::new("cp").args(["--recursive", "--no-preserve=mode"]).arg(crds).arg(dir.join("crds"))).map(drop)
+    })?;
+    Ok(dir)
 }
 
 /// Adds Tilt, and a builder that needs no Docker, to the directory of [`install`].

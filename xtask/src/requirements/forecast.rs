@@ -84,7 +84,8 @@ fn seems_installed(requirement: Requirement) -> bool {
         | Requirement::PreviousKubernetes
         | Requirement::ClusterApi
         | Requirement::Flux
-        | Requirement::CertManager => false,
+        | Requirement::CertManager
+        | Requirement::ArgoCd => false,
     }
 }
 

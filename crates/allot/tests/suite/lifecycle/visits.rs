@@ -1,6 +1,7 @@
 //! Previews that a visit wakes. No ingress controller runs, so the tests read the host's routes, and send their requests
 //! straight to the listener.
 
+mod argo_cd;
 mod failures;
 mod host_faults;
 mod idle_times;
