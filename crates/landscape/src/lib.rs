@@ -18,6 +18,7 @@ mod embedded;
 mod error;
 mod external;
 mod install;
+mod issuer;
 mod logical_clusters;
 mod logins;
 mod metrics;
@@ -34,6 +35,7 @@ pub mod webhook;
 mod workloads;
 
 pub use admission::CONTROLLERS;
+pub use allotment_syncer::VirtualClusters;
 pub use client::client_of;
 pub use embedded::{Config, Landscape};
 pub use error::LandscapeError;

@@ -20,8 +20,7 @@ pub struct Facts {
     pub findings: Known<Search, Option<String>>,
     pub outcomes: Known<Task, Outcome>,
     pub host_health: Known<String, HostHealth>,
-    /// The error names each host's obstacle.
-    pub selected_hosts: Known<HostSearch, Result<ClusterProviderRef, String>>,
+    pub selected_hosts: Known<HostSearch, Selection>,
     pub synced_since: Option<Option<Timestamp>>,
     pub backends: Option<Backends>,
     pub hold_id: Option<String>,
@@ -43,7 +42,8 @@ pub enum Need {
     Outcome(Task),
     HostHealth(String),
     SelectedHost(HostSearch),
-    /// The time since which one syncer has had the cluster. Visits before it may have got an error.
+    /// The time since which one syncer has had the cluster. Visits before it may have got an error. There is none
+    /// while the platform is about to stop.
     SyncedSince,
     /// The state of the Pods behind the cluster's routes.
     Backends {
@@ -78,6 +78,8 @@ pub enum Question {
     HasCopiedRoutes,
     /// The host has yet to list a ready Pod behind a route, which would therefore give an error.
     LacksEndpoints,
+    /// A Pod behind a route refuses connections, and is ready only because it has no readiness probe.
+    HasClosedPort,
     /// The host has none of these Pods, and will get none. Unless they keep their room, they have given it up.
     HasStopped { pods: StoppedPods, keeps_room: bool },
     /// The host's cache has none of the cluster's Pods.
@@ -166,6 +168,15 @@ pub struct HostSearch {
     pub takes_place: bool,
 }
 
+/// The result of a [`HostSearch`]. The texts name each host's obstacle.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Selection {
+    Host(ClusterProviderRef),
+    /// The only host to consider has no profile, as after a restart of the platform or a brief fault of the host.
+    Unpublished(String),
+    Refused(String),
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Backends {
     /// The state of each Service behind a route.
@@ -248,13 +259,13 @@ impl Facts {
     }
 
     /// Returns the host `to`, or else the best one, without taking a place there.
-    pub(crate) fn preview_host(&self, to: Option<&str>) -> Result<Result<ClusterProviderRef, String>, Need> {
+    pub(crate) fn preview_host(&self, to: Option<&str>) -> Result<Selection, Need> {
         let search = HostSearch { to: to.map(str::to_owned), takes_place: false };
         self.selected_hosts.require(search, Need::SelectedHost)
     }
 
     /// Returns the host `to`, or else the best one, for a plan that takes a place there.
-    pub(crate) fn select_host(&self, to: Option<&str>) -> Result<Result<ClusterProviderRef, String>, Need> {
+    pub(crate) fn select_host(&self, to: Option<&str>) -> Result<Selection, Need> {
         let search = HostSearch { to: to.map(str::to_owned), takes_place: true };
         self.selected_hosts.require(search, Need::SelectedHost)
     }

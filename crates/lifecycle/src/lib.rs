@@ -36,7 +36,8 @@ mod visits;
 
 pub use decide::{ROUTE_DELAY, STALL_TIMEOUT, decide};
 pub use facts::{
-    Backends, Custody, Facts, HostHealth, HostSearch, Known, Need, OtherHosts, Outcome, Question, Search, Task,
+    Backends, Custody, Facts, HostHealth, HostSearch, Known, Need, OtherHosts, Outcome, Question, Search, Selection,
+    Task,
 };
 pub use intent::{Drain, Intent, MIN_IDLE_TIME, MoveOrder, RequestedMove, SleepPolicy, SnapshotRequest};
 pub use obstacle::Obstacle;

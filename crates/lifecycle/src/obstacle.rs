@@ -15,7 +15,7 @@ pub enum Obstacle {
     Unheard(String),
     /// The host has not pointed this route at the listener.
     RouteToPods(String),
-    /// The host's syncer does not have the cluster yet, so a visit could get an error.
+    /// The host's syncer does not have the cluster yet, or is about to stop, so a visit could get an error.
     NotSynced,
     /// A default sleep skips a cluster with routes.
     HasRoutes,
@@ -54,7 +54,7 @@ impl fmt::Display for Obstacle {
             Obstacle::RouteToPods(route) => {
                 write!(formatter, "the host has not pointed {route} at the platform; see its Events")
             }
-            Obstacle::NotSynced => formatter.write_str("the platform is still connecting to its host"),
+            Obstacle::NotSynced => formatter.write_str("the platform is connecting to its host, or is stopping"),
             Obstacle::HasRoutes => write!(formatter, "it has published routes; {OPT_IN}"),
             Obstacle::PublishedService(service) => write!(formatter, "{service} is published; {OPT_IN}"),
             Obstacle::ActiveCronJob(cron_job) => write!(formatter, "{cron_job} is active; {OPT_IN}"),

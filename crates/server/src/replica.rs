@@ -19,7 +19,7 @@ mod tests;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use allotment_api::controlplanes::RuntimeKind;
@@ -456,21 +456,31 @@ impl Replica {
         if let Some(server) = &self.shared {
             server.clusters.begin_term(term);
         }
+        let virtual_clusters = OnceLock::new();
         let end = {
             let leading = async {
                 let started = self.start_term(&client, tasks, standby, served).await;
                 if let Err(failure) = started {
                     return failure;
                 }
+                if let Some(server) = served.as_ref().or(self.shared.as_ref()) {
+                    virtual_clusters.get_or_init(|| server.clusters.virtual_clusters());
+                }
                 self.metrics.set_leader(true);
                 on_role(Role::Leader);
                 self.external.reconcile_installation(&client).await;
                 Failure::new(Code::Failed, "reconciliation of CRDs and webhooks stopped unexpectedly")
             };
+            let stopped = async {
+                self.stop.cancelled().await;
+                if let Some(virtual_clusters) = virtual_clusters.get() {
+                    virtual_clusters.return_routes().await;
+                }
+            };
             tokio::select! {
                 biased;
                 cause = term.keep_renewing() => TermEnd::Lost(cause),
-                () = self.stop.cancelled() => TermEnd::Stopped,
+                () = stopped => TermEnd::Stopped,
                 failure = self.fatal_error() => TermEnd::Failed(failure),
                 cause = tasks.failure_signal().triggered() => TermEnd::Panicked(cause),
                 failure = self.webhooks.failed() => TermEnd::Failed(failure),
@@ -519,6 +529,7 @@ impl Replica {
         if self.shared.is_none() {
             restored::suspend_access(clusters, client).await?;
         }
+        clusters.check_issuer(client).await?;
         let controllers = self.external.run_controllers(tasks, client, clusters);
         report_delay("the controllers' caches", controllers.synced()).await;
         if self.shared.is_some() {

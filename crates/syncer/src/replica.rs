@@ -7,7 +7,7 @@ pub(crate) mod webhook_pods;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 use allotment_api::hosts::ID_PREFIX;
 use allotment_api::reasons::ClusterConditionReason;
@@ -38,6 +38,7 @@ use tracing::debug;
 use self::ledger::Ledgers;
 use self::sleep::{Reports, is_awake, is_followed};
 use crate::connections::{Connection, Connections, within_timeout};
+use crate::host::Hosts;
 use crate::host_namespace::HostNamespace;
 use crate::metrics::Metrics;
 use crate::names::{SOURCE_UID, Source, VirtualCluster, digest};
@@ -87,6 +88,8 @@ pub struct VirtualClusters {
     pub(crate) file_shares: allotment_volumes::Shares,
     /// The files of all volumes, in a simulation.
     pub(crate) simulated_contents: OnceLock<Arc<dyn allotment_volumes::Contents>>,
+    /// The hosts of this replica's latest leader term.
+    pub(crate) hosts: Mutex<Weak<Hosts>>,
     reports: Reports,
     metrics: Metrics,
     server: OnceLock<WeakApiServer>,
@@ -123,6 +126,7 @@ impl VirtualClusters {
             copy_shares: Default::default(),
             file_shares: Default::default(),
             simulated_contents: OnceLock::new(),
+            hosts: Mutex::default(),
             reports: Reports::default(),
             metrics: Metrics::default(),
             server: OnceLock::new(),
@@ -154,6 +158,16 @@ impl VirtualClusters {
     /// Makes transfers use `contents` in place of commands in their Pods, for the simulation.
     pub fn set_volume_contents(&self, contents: Arc<dyn allotment_volumes::Contents>) {
         self.simulated_contents.get_or_init(|| contents);
+    }
+
+    /// Points the routes of awake clusters back at their Pods, if this replica leads. Call it just before a graceful stop.
+    ///
+    /// It takes up to 15 seconds, and returns at once if no such route leads to the listener for visits.
+    pub async fn return_routes(&self) {
+        let hosts = self.hosts.lock().ignore_poison().upgrade();
+        if let Some(hosts) = hosts {
+            hosts.return_routes().await;
+        }
     }
 
     pub(crate) fn server(&self) -> Option<ApiServer> {

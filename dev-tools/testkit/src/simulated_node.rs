@@ -6,6 +6,7 @@ mod changes;
 mod container;
 mod exec;
 mod gateway;
+mod ingress;
 mod storage;
 mod transfer_pods;
 
@@ -20,6 +21,7 @@ use tokio::task::JoinSet;
 
 pub use self::changes::Changes;
 use self::gateway::Gateway;
+pub use self::ingress::{ENDPOINTS_CONTROLLER, PODS_CONTROLLER};
 pub use self::storage::{Stall, Storage, Volume};
 
 const NODE_NAME: &str = "simulated";
@@ -97,7 +99,13 @@ async fn finish_probes(host: &Client) -> kube::Result<()> {
     let pending = ListParams::default().labels("probe").fields("status.phase=Pending");
     for pod in Api::<Pod>::all(host.clone()).list(&pending).await? {
         let pods = Api::<Pod>::namespaced(host.clone(), &pod.namespace().unwrap_or_default());
-        let containers = ended("probe", "platform\nopen\ningress\negress\n");
+        let report = match ingress::visits_of(&pod) {
+            Some(visits) => ingress::send_visits(host, &pod, visits).await?,
+            None => Some("platform\nopen\ningress\negress\n".to_owned()),
+        };
+        let Some(report) = report else { continue };
+
+        let containers = ended("probe", &report);
         let mut status = json!({"phase": "Succeeded", "containerStatuses": containers});
         if tries_visit_port(&pod) {
             status["initContainerStatuses"] = ended("resolver", "visits\n");

@@ -15,7 +15,7 @@ use crate::checks::DATA;
 use crate::conditions::{condition, wait_for, wait_for_sleep_reason, wait_until_running};
 use crate::fixture::Fixture;
 use crate::kubelet::{Kubelet, find_pod};
-use crate::objects::{get, patch, text};
+use crate::objects::{create, get, patch, text};
 
 const HOST: &str = "/apis/virtual.cluster.openmcp.cloud/v1alpha1/providerconfigs/lab";
 
@@ -36,6 +36,10 @@ struct Previews {
 pub(crate) async fn previews_continue_their_sleep(fixture: Fixture) {
     let fixture = fixture.start(DATA).await;
     let previews = Previews { admin: fixture.client("admin").await, host: fixture.client("lab").await, fixture };
+    // The recorded host has no controller. Its role covers no Endpoints, which this one does not need.
+    let class = json!({"apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": {"name": "public"},
+        "spec": {"controller": "example.com/ingress"}});
+    eventually(async || create(&previews.host, "/apis/networking.k8s.io/v1/ingressclasses", &class).await).await;
     let _node = SimulatedNode::start(previews.host.clone()).await;
 
     // The listener has missed the visits during the upgrade, so `listening` gets its route back.

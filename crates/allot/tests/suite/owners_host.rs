@@ -1,5 +1,6 @@
 //! An owner's host with a simulated node: its freedoms, and how access for another person ends them.
 
+mod mounts;
 mod node_ports;
 
 use allotment_api::hosts::{Freedom, GROUP, HostConfig, OwnerSettings, STOP_PODS};
@@ -64,7 +65,8 @@ impl Laptop {
     /// Returns the host names of the Ingresses on the host.
     async fn published(&self) -> Vec<Value> {
         let all = Api::<Ingress>::all(self.host.clone()).list(&ListParams::default()).await.expect("a list");
-        all.iter().map(|ingress| json!(ingress.spec)["rules"][0]["host"].clone()).collect()
+        let own = all.iter().filter(|it| it.metadata.namespace.as_ref().is_some_and(|it| !it.contains("probe")));
+        own.map(|ingress| json!(ingress.spec)["rules"][0]["host"].clone()).collect()
     }
 
     /// Returns the limits of the only cluster that has a namespace on the host, once it has one.
@@ -218,6 +220,12 @@ async fn opening_needs_yes_only_if_a_pod_would_stop_and_names_the_pod_that_delay
     let dry_run = PostParams { dry_run: true, ..PostParams::default() };
     policies.create(&dry_run, &policy).await.expect("the policy is admitted");
     platform.operate_until("share cluster dev --with bob", 1, listed).await;
+
+    // The consent of a command that has failed covers no later write.
+    for line in ["invite bob --team missing --yes", "team add missing --user bob --yes"] {
+        platform.operate_until(line, 1, "missing").await;
+        assert_eq!(code(policies.create(&dry_run, &policy).await), 422, "{line}");
+    }
 
     let owner = laptop.hosts.get("lab").await.expect("the host").spec.owner;
     assert_eq!(owner, Some(OwnerSettings::default()));

@@ -101,5 +101,7 @@ string_enums! {
         Withdrawing,
         /// The Pods of clusters can reach the port for visits, so one cluster could wake another.
         VisitPortOpen,
+        /// A request through an IngressClass or a Gateway did not reach the listener for visits.
+        NotRouted,
     }
 }

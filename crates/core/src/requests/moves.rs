@@ -66,6 +66,12 @@ impl RequestIndex {
         self.rank_hosts(cluster, self.request_of(cluster), to, is_same)?.into_best(to)
     }
 
+    /// Returns whether a host exists, but has no ready profile. Its provider withdraws that during any fault.
+    pub fn awaits_profile(&self, name: &str) -> bool {
+        let Some(host) = self.hosts.get(name) else { return false };
+        self.profile_named(&host.provider, name).is_none_or(|profile| !profile.ready)
+    }
+
     /// Like [`Self::select_host`], for the data that a snapshot in `namespace` has on the host `from`.
     pub fn select_data_host(
         &self,

@@ -6,7 +6,7 @@ use allotment_api::hosts::HostDrain;
 use allotment_api::requests::{ClusterProviderRef, MoveTarget};
 
 use super::{Decision, POLL_INTERVAL, RECHECK_INTERVAL};
-use crate::facts::{HostHealth, Need, Outcome, Question, Search, Task};
+use crate::facts::{HostHealth, Need, Outcome, Question, Search, Selection, Task};
 use crate::intent::{Drain, MoveOrder, RequestedMove};
 use crate::obstacle::Obstacle;
 use crate::state::{Cargo, HandledMove, Holder, MoveOutcome, NextMove, Pods, State, Transfer};
@@ -132,13 +132,13 @@ impl Decision<'_> {
 
     fn check_move(&self, order: &MoveOrder) -> Result<Start, Need> {
         match order {
-            MoveOrder::Drain(drain) if !order.has_volumes() => self.check_departure(drain),
+            MoveOrder::Drain(drain) if !order.has_volumes() => self.check_departure(order, drain),
             _ => self.check_transfer(order),
         }
     }
 
     /// Checks a move that leaves the content of the volumes behind.
-    fn check_departure(&self, drain: &HostDrain) -> Result<Start, Need> {
+    fn check_departure(&self, order: &MoveOrder, drain: &HostDrain) -> Result<Start, Need> {
         if !drain.host_is_lost
             && let Some(obstacle) = self.check_old_host()?
         {
@@ -146,11 +146,20 @@ impl Decision<'_> {
         }
 
         let to = match self.facts.preview_host(drain.to.as_deref())? {
-            Ok(host) => host.profile,
-            Err(cause) => return Ok(Start::Reject(Obstacle::Move(cause))),
+            Selection::Host(host) => host.profile,
+            Selection::Unpublished(cause) | Selection::Refused(cause) => {
+                return Ok(Start::Reject(Obstacle::Move(cause)));
+            }
         };
         if let Some(obstacle) = self.check(Task::AcceptVolumes { to: to.clone(), drain: drain.clone() })? {
             return Ok(obstacle);
+        }
+
+        // The Jobs of a lost host never report their end.
+        if !drain.host_is_lost
+            && let Some(obstacle) = self.find_work_in_move(order)?
+        {
+            return Ok(Start::Reject(obstacle));
         }
 
         let host = self.confirm_host(drain.to.as_deref(), &to)?;
@@ -159,7 +168,8 @@ impl Decision<'_> {
 
     /// Repeats the selection, which another cluster can have changed during the checks. Other moves wait from here on.
     fn confirm_host(&self, named: Option<&str>, checked: &str) -> Result<Option<ClusterProviderRef>, Need> {
-        Ok(self.facts.select_host(named)?.ok().filter(|host| host.profile == checked))
+        let Selection::Host(host) = self.facts.select_host(named)? else { return Ok(None) };
+        Ok((host.profile == checked).then_some(host))
     }
 
     /// The old host must stop the Pods and keep the volumes, even if the cluster may go on without them.
@@ -192,8 +202,10 @@ impl Decision<'_> {
         }
 
         let to = match self.facts.preview_host(order.host())? {
-            Ok(host) => host.profile,
-            Err(cause) => return Ok(Start::Reject(Obstacle::Move(cause))),
+            Selection::Host(host) => host.profile,
+            Selection::Unpublished(cause) | Selection::Refused(cause) => {
+                return Ok(Start::Reject(Obstacle::Move(cause)));
+            }
         };
         if let Some(obstacle) = self.check(Task::CheckTransfer { to: to.clone() })? {
             return Ok(obstacle);
@@ -221,7 +233,7 @@ impl Decision<'_> {
         Ok(Start::Reserve(to))
     }
 
-    /// Names the work that the move's hold would make fail. A snapshot's hold has its own check.
+    /// Names the work that the move would make fail. A snapshot's hold has its own check.
     pub(super) fn find_work_in_move(&self, order: &MoveOrder) -> Result<Option<Obstacle>, Need> {
         let Pods::Free(power) = self.record.state.pods() else { return Ok(None) };
         if order.interrupts_jobs() {

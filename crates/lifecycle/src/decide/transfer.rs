@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::next_move::describe_wait;
 use super::{Decision, POLL_INTERVAL, STALL_TIMEOUT};
-use crate::facts::{Need, Outcome, Question, Task};
+use crate::facts::{Need, Outcome, Question, Selection, Task};
 use crate::intent::{Drain, MoveOrder};
 use crate::obstacle::Obstacle;
 use crate::plan::Effect;
@@ -101,8 +101,11 @@ impl Decision<'_> {
         attempt: String,
     ) -> Result<(), Need> {
         let host = match self.facts.select_host(Some(&transfer.to))? {
-            Ok(host) => host,
-            Err(cause) => return self.fail_transfer(order, Obstacle::Move(cause)),
+            Selection::Host(host) => host,
+            Selection::Unpublished(cause) => {
+                return self.record_outcome(transfer, order, Some(attempt), Outcome::Stalled(cause));
+            }
+            Selection::Refused(cause) => return self.fail_transfer(order, Obstacle::Move(cause)),
         };
 
         let is_requested = order.is_requested();
@@ -123,8 +126,9 @@ impl Decision<'_> {
         }
 
         Ok(match self.facts.preview_host(Some(&transfer.to))? {
-            Ok(_) => Outcome::Done,
-            Err(cause) => Outcome::Failed(cause),
+            Selection::Host(_) => Outcome::Done,
+            Selection::Unpublished(cause) => Outcome::Stalled(cause),
+            Selection::Refused(cause) => Outcome::Failed(cause),
         })
     }
 

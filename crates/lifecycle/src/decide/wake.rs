@@ -10,6 +10,10 @@ use crate::visits::{DEPENDENCY_TIMEOUT, WakeStep, decide_wake_step};
 
 /// The age of a wake after which it no longer waits for the host's EndpointSlices, or for the copies of its routes.
 const HOST_TIMEOUT: Duration = Duration::from_secs(60);
+/// The age of a wake after which it no longer waits for a port. Nothing may ever listen where the platform can check.
+const PORT_TIMEOUT: Duration = Duration::from_mins(2);
+/// The interval at which a wake tries a closed port. Each attempt opens a stream through the host's API server.
+const PORT_INTERVAL: Duration = Duration::from_millis(500);
 /// The interval at which a wake checks its timeouts. The syncer reports each change of a Pod.
 const WAKE_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval at which a wake reads the host's EndpointSlices, which follow the Pods within a moment.
@@ -70,6 +74,10 @@ impl Decision<'_> {
             WakeStep::Wait => self.keep_waiting(wake),
             WakeStep::ReturnRoutes if since_wake < HOST_TIMEOUT && self.facts.ask(Question::LacksEndpoints)? => {
                 self.recheck_after(ENDPOINTS_INTERVAL);
+                Ok(Some(wake))
+            }
+            WakeStep::ReturnRoutes if since_wake < PORT_TIMEOUT && self.facts.ask(Question::HasClosedPort)? => {
+                self.recheck_after(PORT_INTERVAL);
                 Ok(Some(wake))
             }
             WakeStep::ReturnRoutes => Ok(None),

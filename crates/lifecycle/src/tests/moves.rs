@@ -2,8 +2,8 @@
 
 use super::world::{self, Fact, NEW_HOST, OLD_HOST, World};
 use crate::{
-    Custody, Drain, Effect, Handover, Holder, MoveOutcome, MoveStatus, Need, OtherHosts, Outcome, Phase, RequestedMove,
-    Search, StoppedPods, Task,
+    Custody, Drain, Effect, Handover, Holder, HostSearch, MoveOutcome, MoveStatus, Need, OtherHosts, Outcome, Phase,
+    RequestedMove, Search, Selection, StoppedPods, Task,
 };
 
 fn copy() -> Need {
@@ -38,6 +38,31 @@ fn running_job_refuses_a_move_before_any_pod_stops() {
 
     assert!(matches!(world.record.move_outcome(&world::target()), Some(MoveOutcome::Refused(_))));
     assert!(!world.record.is_stopped());
+}
+
+#[test]
+fn drain_without_volumes_waits_for_a_running_job() {
+    let work = || Need::Finding(Search::RunningWork(StoppedPods::All));
+    let blocked = || {
+        let mut world = World::new(crate::Intent { drain: world::drain(false), ..world::plain() });
+        world.set(work(), Fact::Text(Some("Job shop/seed".to_owned())));
+        world.settle();
+        assert_eq!((world.intent.host.as_str(), world.record.is_stopped()), (OLD_HOST, false));
+        world
+    };
+
+    let mut finished = blocked();
+    finished.clear(&work());
+    finished.settle();
+    assert_eq!(finished.intent.host, NEW_HOST);
+
+    for (interrupt_jobs, host_is_lost) in [(true, false), (false, true)] {
+        let mut world = blocked();
+        let Drain::Set(drain) = &mut world.intent.drain else { panic!("the host is drained") };
+        (drain.interrupt_jobs, drain.host_is_lost) = (interrupt_jobs, host_is_lost);
+        world.settle();
+        assert_eq!(world.intent.host, NEW_HOST);
+    }
 }
 
 #[test]
@@ -83,6 +108,26 @@ fn transfer_that_stalls_gives_the_pods_back() {
 
     assert!(matches!(world.record.move_outcome(&world::target()), Some(MoveOutcome::Failed(_))));
     assert_eq!(world.record.phase(), Phase::Awake);
+}
+
+#[test]
+fn transfer_waits_for_the_profile_of_its_new_host() {
+    // The profile can disappear before the copy has ended, or just afterwards.
+    for takes_place in [false, true] {
+        let selection = Need::SelectedHost(HostSearch { to: Some(NEW_HOST.to_owned()), takes_place });
+        let mut world = copying(requested());
+        world.clear(&copy());
+        world.set(selection.clone(), Fact::Selection(Selection::Unpublished("host new is not ready".to_owned())));
+
+        let plan = world.settle_at(10);
+        assert_eq!(world.record.holder(), Some(Holder::Move));
+        assert!(plan.recheck.is_some());
+
+        world.clear(&selection);
+        world.settle_at(20);
+        assert_eq!(world.intent.host, NEW_HOST);
+        assert!(!has_discarded(&world));
+    }
 }
 
 #[test]

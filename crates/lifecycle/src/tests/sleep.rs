@@ -232,3 +232,36 @@ fn report_is_due_until_the_cluster_has_a_newer_activity() {
     assert!(!world.record.is_report_due(&policy, at(225)));
     assert!(world.record.is_report_due(&policy, at(226)));
 }
+
+#[test]
+fn routes_wait_for_a_closed_port_but_not_for_ever() {
+    let closed_port = Need::Answer(Question::HasClosedPort);
+    for (opens, second) in [(true, 9001), (false, 9120)] {
+        let mut world = sleeping(world::preview());
+        world.set(closed_port.clone(), Fact::Flag(true));
+        world.record_activity(9000);
+        world.settle_at(9000);
+        world.settle_at(second - 1);
+        assert!(world.record.listening_since().is_some());
+
+        if opens {
+            world.clear(&closed_port);
+        }
+        world.settle_at(second);
+        assert_eq!((world.record.phase(), world.record.listening_since()), (Phase::Awake, None));
+    }
+}
+
+#[test]
+fn platform_that_stops_ends_the_second_idle_time_and_begins_none() {
+    let mut world = World::new(world::preview());
+    world.settle_at(0);
+    world.settle_at(100);
+    assert!(world.record.listening_since().is_some());
+
+    world.set(Need::SyncedSince, Fact::Time(None));
+    for second in [101, 900] {
+        world.settle_at(second);
+        assert_eq!((world.record.phase(), world.record.listening_since()), (Phase::Awake, None));
+    }
+}

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use crate::{
     Backend, Backends, Custody, Drain, Effect, Facts, HostHealth, Intent, Need, OtherHosts, Outcome, Plan, Question,
-    Record, RequestedMove, SleepPolicy, SnapshotId, SnapshotRequest, Task, decide,
+    Record, RequestedMove, Selection, SleepPolicy, SnapshotId, SnapshotRequest, Task, decide,
 };
 
 pub(super) const OLD_HOST: &str = "old";
@@ -25,6 +25,7 @@ pub(super) enum Fact {
     Text(Option<String>),
     Outcome(Outcome),
     Health(HostHealth),
+    Selection(Selection),
     Time(Option<Timestamp>),
     Backend(Backend),
     Custody(Custody),
@@ -40,7 +41,13 @@ pub(super) fn values_of(need: &Need) -> Vec<Fact> {
                 matches!(question, Question::HasCopiedRoutes | Question::HasStopped { .. } | Question::IsHostEmpty);
             vec![Fact::Flag(is_helpful), Fact::Flag(!is_helpful)]
         }
-        Need::Finding(_) | Need::SelectedHost(_) | Need::Takeover => vec![Fact::Text(None), Fact::Text(Some(text()))],
+        Need::Finding(_) | Need::Takeover => vec![Fact::Text(None), Fact::Text(Some(text()))],
+        Need::SelectedHost(_) => {
+            let host = ClusterProviderRef { name: "virtual".to_owned(), profile: NEW_HOST.to_owned() };
+            [Selection::Host(host), Selection::Unpublished(text()), Selection::Refused(text())]
+                .map(Fact::Selection)
+                .into()
+        }
         Need::Outcome(Task::TakeTurn) => [Outcome::Done, Outcome::Running(text())].map(Fact::Outcome).into(),
         Need::Outcome(Task::Copy { .. }) => {
             let outcomes = [Outcome::Done, Outcome::Running(text()), Outcome::Stalled(text()), Outcome::Failed(text())];
@@ -71,10 +78,7 @@ pub(super) fn learn(facts: &mut Facts, need: Need, fact: Fact) {
         (Need::Finding(search), Fact::Text(finding)) => facts.findings.insert(search, finding),
         (Need::Outcome(task), Fact::Outcome(outcome)) => facts.outcomes.insert(task, outcome),
         (Need::HostHealth(host), Fact::Health(health)) => facts.host_health.insert(host, health),
-        (Need::SelectedHost(search), Fact::Text(refusal)) => {
-            let host = ClusterProviderRef { name: "virtual".to_owned(), profile: NEW_HOST.to_owned() };
-            facts.selected_hosts.insert(search, refusal.map_or(Ok(host), Err));
-        }
+        (Need::SelectedHost(search), Fact::Selection(selection)) => facts.selected_hosts.insert(search, selection),
         (Need::SyncedSince, Fact::Time(time)) => facts.synced_since = Some(time),
         (Need::Backends { .. }, Fact::Backend(state)) => {
             let cause = (state != Backend::Ready).then(|| "cause".to_owned());

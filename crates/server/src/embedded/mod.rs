@@ -18,7 +18,7 @@ use allotment_apiserver::tls::{ServingCertificates, server_config};
 use allotment_controllers::Settings;
 use allotment_core::quota::TenantLimits;
 use allotment_framework::{FailureSignal, LeaseTiming, Tasks};
-use allotment_landscape::{Config, Definitions, Landscape};
+use allotment_landscape::{Config, Definitions, Landscape, VirtualClusters};
 use allotment_pki::{CertificatePair, Kubeconfig, KubeconfigUser, RandomKeys};
 use allotment_processes::control_planes::substitute::FlagCheck;
 use allotment_processes::providers::{self, Children, ChildrenConfig};
@@ -122,6 +122,7 @@ pub struct PlatformServer {
     address: SocketAddr,
     url: String,
     server: ApiServer,
+    virtual_clusters: Arc<VirtualClusters>,
     pub(crate) store: Storage,
     pub(crate) tasks: Tasks,
     /// The leader election and the controllers, on etcd.
@@ -138,6 +139,10 @@ impl PlatformServer {
             let timing = LeaseTiming::new(options.lease_duration);
             let (platform, landscape, credentials) =
                 PlatformServer::serve(Usage::Permanent, options, failure_signal).await?;
+            if let Err(error) = landscape.clusters().check_issuer(landscape.client()).await {
+                platform.stop().await;
+                return Err(error.into());
+            }
             if platform.is_replica() {
                 let identity = replica::lease_identity(&system_env());
                 let may_lead = upgrade::finish(&platform.tasks, &platform.store);
@@ -273,7 +278,10 @@ impl PlatformServer {
         let credentials = Credentials { issuer, certificates, issued_at: now, url: url.clone(), root_ca_pem, paths };
         let kubeconfig = options.kubeconfig.unwrap_or_else(|| dir.kubeconfig());
         let election = Tasks::with_failure_signal(failure_signal);
-        Ok((PlatformServer { dir, kubeconfig, address, url, server, store, tasks, election }, landscape, credentials))
+        let virtual_clusters = landscape.clusters().virtual_clusters();
+        let platform =
+            PlatformServer { dir, kubeconfig, address, url, server, virtual_clusters, store, tasks, election };
+        Ok((platform, landscape, credentials))
     }
 
     /// Returns the path of the admin kubeconfig.
@@ -303,6 +311,10 @@ impl PlatformServer {
     /// Stops the controllers and the API server, then closes the store.
     pub fn stop(self) -> LocalBoxFuture<'static, ()> {
         Box::pin(async move {
+            // After a fatal error, the controllers may not work, and the stop has little time.
+            if self.tasks.failure_signal().reason().is_none() {
+                self.virtual_clusters.return_routes().await;
+            }
             // Releasing the Lease needs the API server.
             self.election.stop().await;
             // Stop both concurrently: the listener waits for open requests, and watches end only when the server stops.

@@ -1,5 +1,7 @@
 //! Finds the Services through which Pods reach a host's ingress controllers, and checks the ranges of its load balancers.
 
+use std::net::IpAddr;
+
 use allotment_api::hosts::{Freedom, HostConfig, IngressSettings};
 use allotment_api::reasons::HostReason;
 use allotment_framework::{emit, new_event};
@@ -28,6 +30,52 @@ pub(super) async fn read_controllers(host: &Connection) -> kube::Result<Vec<Shar
         controllers.extend(select_controllers(&services, ingress));
     }
     Ok(controllers)
+}
+
+/// Returns the URLs of the Services that may be those of the controllers.
+pub(super) async fn read_controller_urls(host: &Connection, ingress: &IngressSettings) -> Vec<String> {
+    let mut urls = Vec::new();
+    for namespace in &ingress.namespaces {
+        // The probe has other addresses to try.
+        let services = within_timeout(host.api.list(Kind::Service, namespace)).await.unwrap_or_default();
+        urls.extend(services.iter().flat_map(|service| urls_of_service(service, ingress)));
+    }
+    urls
+}
+
+/// Returns the URLs at which visitors reach a controller with this IP address or name.
+pub(super) fn urls_of(address: &str, ingress: &IngressSettings) -> [String; 2] {
+    let http = ingress.http_port.unwrap_or(HTTP_PORT);
+    let https = ingress.https_port.unwrap_or(HTTPS_PORT);
+    [url("http", address, http.into()), url("https", address, https.into())]
+}
+
+/// The configured ports can be those of a proxy in front of the host, so the standard ports count too.
+fn urls_of_service(service: &Object, ingress: &IngressSettings) -> Vec<String> {
+    let plain = ports_of(service, &[ingress.http_port.unwrap_or(HTTP_PORT), HTTP_PORT]);
+    let secure = ports_of(service, &[ingress.https_port.unwrap_or(HTTPS_PORT), HTTPS_PORT]);
+    let address = Service(service).cluster_ip();
+
+    // A webhook's Service has the port 443 too.
+    let may_be_controller = Service(service).is_exposed() || !plain.is_empty();
+    if !may_be_controller || address.parse::<IpAddr>().is_err() {
+        return Vec::new();
+    }
+
+    let mut urls = Vec::new();
+    for (scheme, ports) in [("http", plain), ("https", secure)] {
+        let numbers = ports.iter().filter_map(|port| ServicePort(port).number().as_i64());
+        urls.extend(numbers.map(|number| url(scheme, address, number)));
+    }
+    urls
+}
+
+fn url(scheme: &str, address: &str, port: i64) -> String {
+    if address.contains(':') {
+        format!("{scheme}://[{address}]:{port}")
+    } else {
+        format!("{scheme}://{address}:{port}")
+    }
 }
 
 /// Selects what visitors reach in one namespace. The controllers' other ports, such as that of an admission webhook,
@@ -92,6 +140,8 @@ mod tests {
         let selected = |services: &[Object]| -> Vec<String> {
             select_controllers(services, &ingress).iter().map(|it| format!("{} {}", it.name, it.ports.len())).collect()
         };
+        assert_eq!(urls_of_service(&public, &ingress), ["http://10.96.0.9:80", "https://10.96.0.9:443"]);
+        assert_eq!(urls_of_service(&webhook, &ingress), Vec::<String>::new());
         assert_eq!(selected(&[public, internal.clone(), webhook.clone()]), ["public 2"]);
         assert_eq!(selected(&[internal, webhook]), ["internal 1"]);
     }

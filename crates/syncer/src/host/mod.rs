@@ -15,8 +15,9 @@ mod registry;
 mod shared_services;
 mod startup;
 mod status;
+mod stop;
 mod verdict;
-mod visits;
+pub(crate) mod visits;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -79,6 +80,7 @@ struct State {
     hosts: BTreeMap<String, Host>,
     /// The clusters that are served, by the key of their Cluster.
     clusters: BTreeMap<ObjectKey, VirtualCluster>,
+    is_stopping: bool,
 }
 
 /// The running parts of one host. Dropping a part stops it.
@@ -161,6 +163,7 @@ impl Hosts {
     }
 
     pub(crate) fn start(self: &Arc<Self>, snapshot_drains: Arc<dyn Reconcile>) {
+        *self.leader.replica.hosts.lock().ignore_poison() = Arc::downgrade(self);
         self.tasks.spawn(run_controller(snapshot_drains, self.snapshot_queue.clone(), MAX_CONCURRENCY));
         self.tasks.spawn(run_controller(self.clone(), self.queue.clone(), MAX_CONCURRENCY));
         self.tasks.spawn(self.leader.replica.clone().report_team_usage(self.leader.platform.clone()));
@@ -379,9 +382,9 @@ impl Hosts {
         let config = &connection.config;
         let results = features::check(connection).await;
         let is_denied = |it: &Problem| it.reason == HostReason::MissingPermissions;
-        let lacks_permissions = results.iter().any(|(_, result)| result.as_ref().is_err_and(is_denied));
+        let lacks_feature = results.iter().any(|(_, result)| result.as_ref().is_err_and(is_denied));
         // A role of an earlier release can lack the rules of a feature. It is installed again once in each term.
-        if lacks_permissions
+        if (lacks_feature || visits::has_unrouted_entrance(config))
             && !self.with_host(&config.name_any(), |host| host.has_updated_role)
             && credentials::provision(&self.leader, config).await.is_ok()
         {
@@ -432,6 +435,7 @@ impl Hosts {
             }});
             let api = kube::Api::<HostConfig>::all(self.leader.platform.clone());
             *config = api.patch(&config.name_any(), &PatchParams::default(), &Patch::Merge(patch)).await?;
+            self.syncer(&config.name_any()).inspect(|syncer| syncer.recheck_visits());
         }
         Ok(())
     }

@@ -5,8 +5,10 @@
 //! rules of a cluster's Pod, under which it connects to the platform and sends a DNS query.
 //!
 //! Both Pods try the port for visits. The target has no egress rules, so it stands for an ingress controller.
+//! If it reaches that port, [`routes`] then tries the controllers themselves.
 
 mod findings;
+mod routes;
 mod waiter;
 
 use std::net::IpAddr;
@@ -108,7 +110,16 @@ pub(super) async fn run(
     // An interrupted probe may have left a Pod that waits for a node. The loop below retries a failure.
     _ = host.delete_scratch().await;
     let outcome = run_pods(host, &leader, &connection, &wiring, &publish).await;
-    publish(Some(outcome));
+    publish(Some(outcome.clone()));
+
+    // A controller can take minutes to fail, and the host must not wait for that.
+    if let (Ok(report), Some(address)) = (&outcome, wiring.visits)
+        && report.lines().any(|line| line == visits::REACHED)
+    {
+        let findings = Box::pin(routes::check(host, &leader, &connection, address)).await;
+        publish(Some(Ok(format!("{report}\n{}", findings.join("\n")))));
+    }
+
     // The next probe stops this one, and takes over the deletion.
     while let Err(error) = host.delete_scratch().await {
         warn!(host = cluster.host, error = error_chain(&error), "failed to delete the namespace of a probe, retrying");

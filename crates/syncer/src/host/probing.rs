@@ -7,6 +7,7 @@ use allotment_api::hosts::HostConfig;
 use allotment_core::providers::node_pool::NodesSummary;
 use allotment_framework::ObjectKey;
 use allotment_machinery::sync::IgnorePoison as _;
+use allotment_workloads::Kind;
 use kube::ResourceExt as _;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -94,7 +95,8 @@ impl Hosts {
 fn has_failed_visits(inputs: &Inputs, outcome: &Outcome) -> bool {
     let Some(address) = inputs.wiring.visits else { return false };
     let Ok(report) = outcome else { return false };
-    matches!(visits::decide(&inputs.spec, address, report), Some(Err(_)))
+    let has_routes = inputs.optional_kinds.contains(&Kind::HTTPRoute);
+    matches!(visits::decide(&inputs.spec, has_routes, address, report), Some(Err(_)))
 }
 
 fn visit_retry_delay(earlier_failures: u32) -> Duration {

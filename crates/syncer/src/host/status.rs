@@ -117,9 +117,13 @@ impl Builder {
         self.set_optional(HostCondition::PullSecrets, pull_secrets, "all pull Secrets are usable");
 
         let probe = if best_node == Some(NodeState::Schedulable) { probe } else { Some(Err(no_nodes())) };
+        let last = Verdict::last(config, &identity);
         let verdict = match &probe {
-            Some(Ok(report)) => Some(Verdict::new(config, &identity, platform, report)),
-            _ => Verdict::last(config, &identity),
+            Some(Ok(report)) => {
+                let report = visits::with_earlier_findings(report, last.as_ref().map_or("", |it| it.report.as_str()));
+                Some(Verdict::new(config, &identity, platform, &report))
+            }
+            _ => last,
         };
         let findings = verdict.as_ref().map(|it| interpret(&it.report, it.platform));
         if let Some(findings) = &findings {
@@ -167,12 +171,17 @@ impl Builder {
 
     fn set_visits(&mut self, config: &HostConfig, listening: Option<Result<SocketAddr, Problem>>, report: &str) {
         self.status.visit_address = listening.clone().and_then(Result::ok).map(|address| address.to_string());
+        let has_routes = self.get(HostCondition::Routes).is_some_and(|it| it.status == "True");
         let result = match listening {
-            Some(Ok(address)) => visits::decide(&config.spec, address, report),
+            Some(Ok(address)) => visits::decide(&config.spec, has_routes, address, report),
             Some(Err(problem)) => Some(Err(problem)),
             None => None,
         };
-        self.set_optional(HostCondition::Visits, result, "a Pod on the host reached the port for visits");
+        self.set_optional(
+            HostCondition::Visits,
+            result,
+            "requests reach the listener through each IngressClass and Gateway",
+        );
     }
 
     /// Sets the conditions of the optional features, and returns those that the host has. A feature without a result

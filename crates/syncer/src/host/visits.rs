@@ -3,14 +3,15 @@
 use std::net::SocketAddr;
 
 use allotment_api::hosts::{Freedom, HostConfig, HostConfigSpec};
-use allotment_api::reasons::HostReason;
+use allotment_api::reasons::{HostCondition, HostReason};
 use kube::ResourceExt as _;
 
 use super::Hosts;
 use super::probe::interpret;
 use super::status::Observed;
-use super::verdict::Verdict;
+use super::verdict::{self, Verdict};
 use crate::connections::{Problem, visit_address};
+use crate::translate::traffic::Entrance;
 
 /// The start of the report's line with the port that was probed. A report without it has no finding.
 pub(super) const PROBED_PORT: &str = "visit-port ";
@@ -18,6 +19,9 @@ pub(super) const PROBED_PORT: &str = "visit-port ";
 pub(super) const REACHED: &str = "visits";
 /// The line that says that a Pod with a cluster's egress rules has reached the port.
 const OPEN_TO_CLUSTERS: &str = "visits-open";
+/// The starts of the lines that say whether a request through an entrance has reached the listener.
+const ROUTED: &str = "routed ";
+const UNROUTED: &str = "unrouted ";
 
 impl Hosts {
     /// Listens for visits if the host publishes routes. Returns the address at which its ingress controllers connect.
@@ -65,10 +69,82 @@ fn probed_port(report: &str) -> Option<u16> {
     report.lines().find_map(|line| line.strip_prefix(PROBED_PORT)?.parse().ok())
 }
 
-/// Returns the result for the condition `Visits`, or `None` if the report says nothing about the port of `address`.
+/// Returns the report's line for an entrance. `cause` says why its request has not arrived.
+pub(super) fn render_finding(entrance: &Entrance, cause: Option<&str>) -> String {
+    match cause {
+        None => format!("{ROUTED}{entrance}"),
+        Some(cause) => format!("{UNROUTED}{entrance}: {}", cause.replace('\n', " ")),
+    }
+}
+
+/// Returns whether the request through an entrance has arrived, or `None` if the report does not say.
+fn read_finding<'a>(report: &'a str, entrance: &Entrance) -> Option<Result<(), &'a str>> {
+    let arrival = render_finding(entrance, None);
+    if report.lines().any(|line| line == arrival) {
+        return Some(Ok(()));
+    }
+
+    let failure = render_finding(entrance, Some(""));
+    report.lines().find_map(|line| line.strip_prefix(&failure)).map(Err)
+}
+
+/// Completes a report whose probe still tries the entrances. Otherwise each restart would withdraw the condition, and
+/// write to every sleeping cluster.
+pub(super) fn with_earlier_findings(report: &str, earlier: &str) -> String {
+    let is_finding = |line: &&str| line.starts_with(ROUTED) || line.starts_with(UNROUTED);
+    let mut lines: Vec<&str> = report.lines().collect();
+    if !lines.iter().any(is_finding) && probed_port(report) == probed_port(earlier) {
+        lines.extend(earlier.lines().filter(is_finding));
+    }
+    lines.join("\n")
+}
+
+/// Returns whether the condition `Visits` is false only because of some entrances.
+pub(crate) fn has_unrouted_entrance(config: &HostConfig) -> bool {
+    let mut conditions = config.status.iter().flat_map(|status| &status.conditions);
+    conditions.any(|it| it.type_ == HostCondition::Visits.as_str() && it.reason == HostReason::NotRouted.as_str())
+}
+
+/// Returns whether the last probe has reached the listener through an entrance.
+pub(crate) fn is_routed(config: &HostConfig, entrance: &Entrance) -> bool {
+    let report = config.annotations().get(verdict::ANNOTATION).map_or("", String::as_str);
+    read_finding(report, entrance) == Some(Ok(()))
+}
+
+/// Returns the result for the condition `Visits`, or `None` if the report lacks a finding. `has_routes` says whether the
+/// platform can create HTTPRoutes.
+pub(super) fn decide(
+    spec: &HostConfigSpec,
+    has_routes: bool,
+    address: SocketAddr,
+    report: &str,
+) -> Option<Result<(), Problem>> {
+    if let Err(problem) = decide_port(spec, address, report)? {
+        return Some(Err(problem));
+    }
+
+    let mut faults = Vec::new();
+    for entrance in spec.ingress.iter().flat_map(|ingress| Entrance::offered(ingress, has_routes)) {
+        if let Err(cause) = read_finding(report, &entrance)? {
+            faults.push(format!("{entrance} ({cause})"));
+        }
+    }
+    if faults.is_empty() {
+        return Some(Ok(()));
+    }
+
+    let message = format!(
+        "no request reaches the listener for visits at {address} through {}, so the clusters with such routes stay awake; \
+         to check again, run `allot create host NAME`",
+        faults.join(" or ")
+    );
+    Some(Err(Problem::new(HostReason::NotRouted, message)))
+}
+
+/// Returns `None` if the report says nothing about the port of `address`.
 ///
 /// The IP address does not count, because it changes with the leader.
-pub(super) fn decide(spec: &HostConfigSpec, address: SocketAddr, report: &str) -> Option<Result<(), Problem>> {
+fn decide_port(spec: &HostConfigSpec, address: SocketAddr, report: &str) -> Option<Result<(), Problem>> {
     if probed_port(report) != Some(address.port()) {
         return None;
     }
@@ -113,7 +189,7 @@ mod tests {
     /// Returns the reason of the condition, for a host whose port is 7445.
     fn reason(owner: &Value, network: &str, lines: &str) -> Option<HostReason> {
         let spec: HostConfigSpec = from_value(json!({"providerRef": "virtual", "host": {}, "owner": owner})).unwrap();
-        let result = decide(&spec, "192.0.2.1:7445".parse().unwrap(), &format!("{network}\n{lines}"))?;
+        let result = decide_port(&spec, "192.0.2.1:7445".parse().unwrap(), &format!("{network}\n{lines}"))?;
         Some(result.err().map_or(HostReason::Passed, |problem| problem.reason))
     }
 
@@ -127,6 +203,37 @@ mod tests {
         ] {
             assert_eq!(reason(&Value::Null, ISOLATED, lines), expected, "{lines}");
         }
+    }
+
+    #[test]
+    fn every_offered_entrance_needs_a_finding() {
+        let ingress = json!({"classes": ["a"], "domain": "test", "namespaces": ["edge"],
+            "gateways": [{"namespace": "edge", "name": "b"}]});
+        let spec: HostConfigSpec =
+            from_value(json!({"providerRef": "virtual", "host": {}, "ingress": ingress})).unwrap();
+
+        for (lines, has_routes, expected) in [
+            ("routed IngressClass a\nrouted Gateway edge/b", true, Some(HostReason::Passed)),
+            ("routed IngressClass a\nunrouted Gateway edge/b: cause", true, Some(HostReason::NotRouted)),
+            ("routed IngressClass a", true, None),
+            ("routed IngressClass a", false, Some(HostReason::Passed)),
+            ("routed IngressClass ab", false, None),
+        ] {
+            let report = format!("{ISOLATED}\nvisit-port 7445\nvisits\n{lines}");
+            let result = decide(&spec, has_routes, "192.0.2.1:7445".parse().unwrap(), &report);
+            let reason = result.map(|it| it.err().map_or(HostReason::Passed, |problem| problem.reason));
+            assert_eq!(reason, expected, "{lines}");
+        }
+    }
+
+    #[test]
+    fn findings_about_entrances_last_until_the_same_port_has_new_ones() {
+        let earlier = "open\nvisit-port 1\nrouted IngressClass a";
+        let failed = "visit-port 1\nunrouted IngressClass a: cause";
+
+        assert_eq!(with_earlier_findings("visit-port 1", earlier), "visit-port 1\nrouted IngressClass a");
+        assert_eq!(with_earlier_findings("visit-port 2", earlier), "visit-port 2");
+        assert_eq!(with_earlier_findings(failed, earlier), failed);
     }
 
     #[test]

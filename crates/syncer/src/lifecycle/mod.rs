@@ -11,6 +11,7 @@ mod move_transfer;
 mod move_volumes;
 mod observe;
 mod pods;
+mod ports;
 mod takeover;
 mod visits;
 

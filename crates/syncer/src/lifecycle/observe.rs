@@ -2,10 +2,10 @@
 
 use allotment_api::hosts::URLS;
 use allotment_api::reasons::HostCondition;
-use allotment_api::requests::ClusterProviderRef;
 use allotment_core::requests::Filling;
 use allotment_lifecycle::{
-    Drain, Facts, HostHealth, Intent, Need, Outcome, Plan, Question, Record, Search, StoppedPods, Task, decide,
+    Drain, Facts, HostHealth, Intent, Need, Outcome, Plan, Question, Record, Search, Selection, StoppedPods, Task,
+    decide,
 };
 use allotment_volumes::{Failure, Transfer};
 use kube::ResourceExt as _;
@@ -112,6 +112,7 @@ impl<'a> Lifecycle<'a> {
             Question::HasStartingPods { awaits_readiness } => self.has_starting_pods(awaits_readiness).await?,
             Question::HasCopiedRoutes => self.has_copied_routes(),
             Question::LacksEndpoints => self.awaits_endpoints(&observed.backends).await,
+            Question::HasClosedPort => self.has_closed_port(&observed.backends).await?,
             Question::HasStopped { pods, keeps_room } => self.has_stopped(pods, keeps_room).await?,
             Question::IsHostEmpty => self.has_left_host(StoppedPods::All),
             Question::IsDrainBusy => self.is_drain_busy(),
@@ -176,11 +177,15 @@ impl<'a> Lifecycle<'a> {
         if is_listed { HostHealth::Ready } else { HostHealth::Connecting }
     }
 
-    /// Selects the host `to`, or else the best one. The error names the obstacles.
-    fn select_host(&self, to: Option<&str>) -> std::result::Result<ClusterProviderRef, String> {
+    /// Selects the host `to`, or else the best one.
+    fn select_host(&self, to: Option<&str>) -> Selection {
         let same = self.hosts.names_of_same_cluster(&self.cluster.host);
         let is_same = |name: &str| same.iter().any(|same| same == name);
-        self.controllers.with_index(|it| it.select_host(&self.object, to, &is_same))
+        self.controllers.with_index(|index| match index.select_host(&self.object, to, &is_same) {
+            Ok(host) => Selection::Host(host),
+            Err(cause) if to.is_some_and(|to| index.awaits_profile(to)) => Selection::Unpublished(cause),
+            Err(cause) => Selection::Refused(cause),
+        })
     }
 }
 

@@ -1,6 +1,6 @@
 //! Observes what the sleep of a cluster that wakes on a visit depends on (docs/adr/visits.md).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use allotment_api::hosts::URLS;
@@ -16,13 +16,14 @@ use kube::ResourceExt as _;
 use super::pods::scheduling_message;
 use super::{Lifecycle, Result, failed};
 use crate::connections::has_passed;
+use crate::host::visits::{has_unrouted_entrance, is_routed};
 use crate::names::Source;
 use crate::replica::parse;
 use crate::settings::Settings;
 use crate::sync::{MAX_URLS, PublishedRoute};
 use crate::translate::restarts;
 use crate::translate::stop::{Mark, runs_to_completion};
-use crate::translate::traffic::visits::{backend_ports, selects_other_protocol};
+use crate::translate::traffic::visits::{BackendPort, backend_ports, selects_other_protocol};
 use crate::views::Service;
 
 /// The restarts after which a container counts as failing. Many exit once or twice until their database is ready.
@@ -33,14 +34,29 @@ pub(super) struct ObservedBackend {
     source: Source,
     /// `None` if the Service does not exist.
     service: Option<Object>,
+    ports: BTreeSet<BackendPort>,
     state: Backend,
     /// Says why the Service has no ready Pod.
     cause: String,
 }
 
+impl ObservedBackend {
+    /// Returns the ports of a Pod to which this Service leads the requests of routes.
+    pub(super) fn ports_of(&self, pod: &Object) -> Vec<u16> {
+        let Some(service) = self.service.as_ref().filter(|it| Service(it).has_selector()) else { return Vec::new() };
+        if service.namespace() != pod.namespace() || !pod_selector(Kind::Service, service).matches(pod.labels()) {
+            return Vec::new();
+        }
+        self.ports.iter().filter_map(|port| port.target(service, pod)).collect()
+    }
+}
+
 impl Lifecycle<'_> {
     /// Returns the time since which one syncer has had the cluster. Visits before it may have got an error.
     pub(super) fn synced_since(&self) -> Option<Timestamp> {
+        if self.hosts.is_stopping() {
+            return None;
+        }
         self.hosts.syncer(&self.cluster.host)?.synced_since(self.cluster)
     }
 
@@ -57,7 +73,17 @@ impl Lifecycle<'_> {
             return None;
         }
         let fix = audience.can(&format!("check the condition Visits of host {host}"));
-        Some(format!("the host's check of visits has not passed; {fix}"))
+        let routes = self.published_routes();
+        // A cluster without routes could get one at any entrance while it sleeps.
+        if routes.is_empty() || !has_unrouted_entrance(&config) {
+            return Some(format!("the host's check of visits has not passed; {fix}"));
+        }
+
+        routes.iter().find_map(|route| {
+            let entrance = route.entrances.iter().find(|entrance| !is_routed(&config, entrance))?;
+            let route = describe(&route.source);
+            Some(format!("{route} uses {entrance}, through which no visit reaches the platform; {fix}"))
+        })
     }
 
     /// Names an object whose traffic the listener cannot take.
@@ -137,20 +163,22 @@ impl Lifecycle<'_> {
     }
 
     pub(super) async fn read_backends(&self) -> Result<Vec<ObservedBackend>> {
-        let mut sources = BTreeSet::new();
+        let mut services: BTreeMap<Source, BTreeSet<BackendPort>> = BTreeMap::new();
         for route in self.published_routes() {
             let Some(object) = self.read(&route.source).await? else { continue };
-            sources.extend(backend_ports(route.source.kind, &object).into_iter().map(|port| port.service));
+            for port in backend_ports(route.source.kind, &object) {
+                services.entry(port.service.clone()).or_default().insert(port);
+            }
         }
         let mut backends = Vec::new();
-        for source in sources {
+        for (source, ports) in services {
             let service = self.read(&source).await?;
             // The endpoints of a Service without a selector are up to the tenant.
             let is_manual = service.as_ref().is_some_and(|service| !Service(service).has_selector());
             let state = if is_manual { Backend::Ready } else { Backend::WithoutPods };
             let problem = if service.is_some() { "selects no Pod" } else { "does not exist" };
             let cause = format!("{} {problem}, but a route leads to it", describe(&source));
-            backends.push(ObservedBackend { source, service, state, cause });
+            backends.push(ObservedBackend { source, service, ports, state, cause });
         }
         Ok(backends)
     }

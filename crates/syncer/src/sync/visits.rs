@@ -16,7 +16,10 @@ use crate::api::rejection;
 use crate::cache;
 use crate::names::{Source, VirtualCluster};
 use crate::translate::services::SERVICE_NAME;
-use crate::translate::traffic::visits::{VISIT_SERVICE, leads_to_listener, leads_to_pods, listener_objects};
+use crate::translate::traffic::Entrance;
+use crate::translate::traffic::visits::{
+    VISIT_SERVICE, leads_to_listener, leads_to_pods, listener_endpoints, listener_objects,
+};
 
 /// The part of a cluster's sleep that decides where its routes lead.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -31,7 +34,9 @@ pub(super) enum VisitMode {
 /// The copy of an Ingress or a route, as far as a sleep depends on it.
 pub(crate) struct PublishedRoute {
     pub(crate) source: Source,
+    pub(crate) entrances: Vec<Entrance>,
     pub(crate) leads_to_pods: bool,
+    pub(crate) leads_to_listener: bool,
     /// Whether an annotation of a backend Service may protect it. The listener's Service has none.
     pub(crate) has_protected_backend: bool,
 }
@@ -52,6 +57,11 @@ impl Syncer {
         self.state(&cluster.namespace).is_some_and(|state| state.memory().is_visit_service_rejected)
     }
 
+    /// Offers the host the listener's Endpoints again, because the platform's role there may have changed.
+    pub(crate) fn recheck_visits(&self) {
+        self.enqueue_all(&Work::Visits);
+    }
+
     pub(crate) fn published_routes(&self, cluster: &VirtualCluster) -> Vec<PublishedRoute> {
         let mut routes = Vec::new();
         for kind in ROUTE_KINDS {
@@ -61,7 +71,9 @@ impl Syncer {
                 let has_protected_backend = copy.annotation(PROTECTED_BACKEND).is_some();
                 routes.push(PublishedRoute {
                     source,
+                    entrances: Entrance::of_copy(kind, &copy),
                     leads_to_pods: leads_to_pods(kind, &copy),
+                    leads_to_listener: leads_to_listener(kind, &copy),
                     has_protected_backend,
                 });
             }
@@ -111,6 +123,7 @@ impl Scope<'_> {
     /// Gives the cluster the listener's Service, or removes it.
     pub(super) async fn sync_visits(&self) -> Result<Next> {
         if self.follow_visits() == VisitMode::Off {
+            self.delete_listener_endpoints().await?;
             for kind in [Kind::Service, Kind::EndpointSlice] {
                 if let Some(object) = self.host.cached(kind, VISIT_SERVICE) {
                     self.host.delete(kind, &object).await?;
@@ -119,11 +132,36 @@ impl Scope<'_> {
             return Ok(Next::Change);
         }
         // A cluster without a namespace publishes nothing, and a new namespace enqueues this work.
-        if self.namespace().is_none() || self.syncer.wiring.visits.is_none() {
+        if self.namespace().is_none() {
             return Ok(Next::Change);
         }
-        let is_complete = self.ensure_listener_service().await?;
-        Ok(if is_complete { Next::Change } else { Next::After(REJECTION_RETRY_INTERVAL) })
+        let Some(address) = self.syncer.wiring.visits else { return Ok(Next::Change) };
+        if !self.ensure_listener_service().await? {
+            return Ok(Next::After(REJECTION_RETRY_INTERVAL));
+        }
+
+        // These come after the Service, because the host's controller deletes Endpoints that have none.
+        match self.host.ensure(Kind::Endpoints, listener_endpoints(self.cluster, address)).await {
+            // The role of release 0.5 does not cover them. The host's probe finds out whether a controller needs them.
+            Err(error) if rejection(&error).is_some() => {
+                debug!(cluster = %self.cluster.key, %error, "the host rejects the Endpoints for visits");
+            }
+            result => drop(result?),
+        }
+        Ok(Next::Change)
+    }
+
+    async fn delete_listener_endpoints(&self) -> Result<()> {
+        // Endpoints are not cached, so their Service saves the other clusters a read.
+        if self.host.cached(Kind::Service, VISIT_SERVICE).is_none() {
+            return Ok(());
+        }
+
+        match self.host.fetch(Kind::Endpoints, VISIT_SERVICE).await {
+            Ok(Some(endpoints)) => Ok(self.host.delete(Kind::Endpoints, &endpoints).await?),
+            Err(error) if rejection(&error).is_none() => Err(ReconcileError::from(error)),
+            Ok(None) | Err(_) => Ok(()),
+        }
     }
 
     /// Returns whether the cluster has the listener's Service. If its routes cannot use it, the provider wakes it.

@@ -11,5 +11,6 @@ mod response;
 mod service;
 mod slots;
 
+pub(crate) use response::{PROBE_ANSWER, PROBE_PATH};
 pub use service::VisitService;
 pub(crate) use slots::limits;

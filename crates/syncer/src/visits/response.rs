@@ -12,6 +12,10 @@ use http::{HeaderValue, Response, StatusCode};
 
 use super::request::Client;
 
+/// The path that the probe of a host requests, and the text by which it knows that the listener has answered.
+pub(crate) const PROBE_PATH: &str = "/.well-known/allotment-probe";
+pub(crate) const PROBE_ANSWER: &str = "This is the listener for visits.";
+
 /// The seconds after which a page reloads, and after which another client should retry.
 const RETRY_SECONDS: u16 = 2;
 const TEXT: &str = "text/plain; charset=utf-8";
@@ -100,6 +104,10 @@ pub(super) fn render_automatic(path: &str) -> Option<Response<String>> {
         "/favicon.ico" => Some(respond(StatusCode::NOT_FOUND, TEXT, String::new())),
         _ => None,
     }
+}
+
+pub(super) fn render_probe_answer() -> Response<String> {
+    respond(StatusCode::OK, TEXT, format!("{PROBE_ANSWER}\n"))
 }
 
 fn respond(status: StatusCode, content_type: &'static str, body: String) -> Response<String> {

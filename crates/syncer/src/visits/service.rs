@@ -18,7 +18,7 @@ use super::delay::redirect_delay;
 use super::observation::{IncompleteCache, Observation, find_cluster, observe_cluster};
 use super::recorder::Recorder;
 use super::request::{Client, client, host_name, location, original_path};
-use super::response::{Notice, render_automatic, render_notice, render_redirect};
+use super::response::{Notice, PROBE_PATH, render_automatic, render_notice, render_probe_answer, render_redirect};
 use super::slots::{Slot, Slots};
 use crate::replica::VirtualClusters;
 
@@ -66,6 +66,10 @@ impl VisitService {
 
     /// Implements [`VisitService::visit`]. If the request has waited, `slot` has its slot afterwards.
     async fn respond(&self, request: &Parts, slot: &mut Option<Slot>) -> Response<String> {
+        if request.uri.path() == PROBE_PATH {
+            return render_probe_answer();
+        }
+
         let arrived = Instant::now();
         let deadline = arrived + WAIT_TIMEOUT;
         let client = client(request);

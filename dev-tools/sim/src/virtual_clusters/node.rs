@@ -129,8 +129,9 @@ impl Node {
         let mut status = json!({
             "phase": "Running", "startTime": now, "podIP": address, "podIPs": [{"ip": address}], "conditions": conditions,
         });
-        if pod.label("probe") == Some("client") {
-            let state = json!({"terminated": {"exitCode": 0_i64, "message": PROBE_REPORT}});
+        let report = report_of_probe(&self.checker.report().model.virtual_clusters, self.host, pod);
+        if let Some(report) = report {
+            let state = json!({"terminated": {"exitCode": 0_i64, "message": report}});
             status.set("containerStatuses", json!([{"name": "probe", "state": state}]));
             status.set("phase", "Succeeded");
         }
@@ -182,6 +183,31 @@ fn decide(model: &VirtualModel, host: &str, now: Timestamp) -> Vec<(Action, Obje
     let pods = model.all(host, Kind::Pod).filter_map(|pod| Some((for_pod(pod)?, pod.clone())));
     let ingresses = model.all(host, Kind::Ingress).filter(|ingress| !ingress.has("status.loadBalancer.ingress"));
     claims.chain(pods).chain(ingresses.map(|ingress| (Action::Publish, ingress.clone()))).collect()
+}
+
+/// Returns the report of a Pod that is the probe's client or its visitor.
+fn report_of_probe(model: &VirtualModel, host: &str, pod: &Object) -> Option<String> {
+    if pod.label("probe")? == "client" {
+        return Some(PROBE_REPORT.to_owned());
+    }
+
+    let mut variables = pod.list("spec.containers").iter().flat_map(|container| container.list("env"));
+    let visits = variables.find(|variable| variable.text("name") == "VISITS")?.text("value");
+    let names = visits.lines().filter_map(|line| line.split(' ').next());
+    let arrived = names.filter(|name| find_endpoints(model, host, pod.namespace(), name).is_some());
+    Some(arrived.filter_map(|name| name.split('.').next()).collect::<Vec<_>>().join("\n"))
+}
+
+/// Returns the Endpoints to which the ingress controller sends a request. It needs them, and an EndpointSlice too.
+fn find_endpoints<'a>(model: &'a VirtualModel, host: &str, namespace: &str, host_name: &str) -> Option<&'a Object> {
+    let has_name = |ingress: &&Object| ingress.list("spec.rules").iter().any(|rule| rule.text("host") == host_name);
+    let ingress = model.all(host, Kind::Ingress).find(has_name)?;
+    model.get(host, Kind::IngressClass, "", ingress.text("spec.ingressClassName"))?;
+
+    let service = ingress.list("spec.rules").first()?.list("http.paths").first()?.text("backend.service.name");
+    model.get(host, Kind::Service, namespace, service)?;
+    model.get(host, Kind::EndpointSlice, namespace, service)?;
+    model.get(host, Kind::Endpoints, namespace, service)
 }
 
 /// Returns whether a Pod is the probe's target on a host that listens for visits.

@@ -20,7 +20,7 @@ use self::preview::{Backend, Preview, REWRITE, SSL_REDIRECT, add_host, http_rout
 use super::host::Host;
 use super::until;
 use crate::garden::Verb;
-use crate::harness::kube_apiserver_in_soak;
+use crate::harness::{eventually, kube_apiserver_in_soak};
 use crate::teams::Fixture;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -100,6 +100,10 @@ async fn assert_routes_only_reach_the_listener(preview: &Preview, host: &Host, l
     let slice = slices.iter().find(is_for_visits).expect("an EndpointSlice");
     assert_eq!(slice["endpoints"][0]["addresses"], json!([listener.published.ip()]));
     assert_eq!(slice["ports"][0]["port"], listener.published.port());
+    let endpoints = async || preview.copies(host, "v1", "Endpoints").await.into_iter().find(|it| is_for_visits(&it));
+    let endpoints = eventually(async || endpoints().await.ok_or("the Service has no Endpoints")).await;
+    assert_eq!(endpoints["subsets"][0]["addresses"], json!([{"ip": listener.published.ip()}]));
+    assert_eq!(endpoints["subsets"][0]["ports"][0]["port"], listener.published.port());
     let services = preview.copies(host, "v1", "Service").await;
     let service = services.iter().find(is_for_visits).expect("a Service");
     assert_eq!(service["spec"]["selector"], Value::Null);

@@ -124,6 +124,30 @@ async fn route_leads_to_the_listener_once_the_host_accepts_its_service() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn listener_gets_endpoints_once_the_role_covers_them_and_works_without() {
+    let preview = Preview::new().await;
+    let host = preview.fixture.api("host");
+    let endpoints = async || host.get(Kind::Endpoints, &namespace("v-busy"), "visits").await.unwrap();
+    preview.reject(&format!("POST {}", Kind::Endpoints.path(&namespace("v-busy"), "")));
+    preview.set_mode(VisitMode::Listening);
+    preview.wait_for_copy(leads_to_listener).await;
+    // The paused clock advances only when all work is done.
+    sleep(REJECTION_RETRY_INTERVAL / 4).await;
+    assert!(!preview.fixture.syncer.lacks_visit_service(&preview.state.cluster));
+    assert_eq!(endpoints().await, None);
+
+    preview.fixture.traffic.lock().unwrap().rejected.clear();
+    preview.fixture.syncer.recheck_visits();
+    sleep(REJECTION_RETRY_INTERVAL / 4).await;
+    let written = endpoints().await.expect("the listener has Endpoints");
+    assert_eq!(written.label("endpointslice.kubernetes.io/skip-mirror"), Some("true"));
+
+    preview.set_mode(VisitMode::Off);
+    sleep(REJECTION_RETRY_INTERVAL / 4).await;
+    assert_eq!(endpoints().await, None);
+}
+
+#[tokio::test(start_paused = true)]
 async fn concurrent_reconciles_create_the_listeners_service_once() {
     let preview = Preview::new().await;
     let creation = format!("POST {}", Kind::Service.path(&namespace("v-busy"), ""));

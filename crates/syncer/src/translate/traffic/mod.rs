@@ -8,6 +8,7 @@
 mod certificate;
 mod controllers;
 mod domains;
+mod entrance;
 mod ingress;
 mod path_pattern;
 pub(crate) mod route;
@@ -29,6 +30,7 @@ use allotment_workloads::{Kind, Object};
 
 pub(crate) use self::controllers::Controllers;
 pub(crate) use self::domains::describe_holder;
+pub(crate) use self::entrance::Entrance;
 pub(crate) use self::route_status::is_reported_before_copy;
 use super::entries;
 use crate::names::{PASSED_ANNOTATIONS, Source, VirtualCluster};

@@ -15,12 +15,13 @@ use crate::names::{PASSED_ANNOTATIONS, Source, VirtualCluster};
 use crate::settings::Settings;
 use crate::translate::services::SERVICE_NAME;
 use crate::translate::{items_mut, remove_annotation};
-use crate::views::{Ingress, Metadata, Route, RouteRule, Service, ServicePort};
+use crate::views::{Container, Ingress, Metadata, Pod, Route, RouteRule, Service, ServicePort};
 
-/// The name of the Service and the EndpointSlice that lead to the listener. The name of a copy always has a hash.
+/// The name of the Service that leads to the listener, and of its endpoints. The name of a copy always has a hash.
 pub(crate) const VISIT_SERVICE: &str = "visits";
-const VISIT_PORT: i64 = 80;
+pub(super) const VISIT_PORT: i64 = 80;
 const HTTPS_PORT: i64 = 443;
+const SKIP_MIRROR: &str = "endpointslice.kubernetes.io/skip-mirror";
 
 const NGINX_REWRITE: &str = "nginx.ingress.kubernetes.io/rewrite-target";
 const NGINX_REGEX: &str = "nginx.ingress.kubernetes.io/use-regex";
@@ -61,6 +62,18 @@ pub(crate) fn listener_objects(cluster: &VirtualCluster, address: SocketAddr) ->
     let ports = json!([{"name": "http", "port": VISIT_PORT}]);
     service.set("spec", json!({"ipFamilies": ["IPv4"], "ports": ports, "type": "ClusterIP"}));
     [(Kind::EndpointSlice, slice), (Kind::Service, service)]
+}
+
+/// Returns the listener's address for the controllers that read no EndpointSlices, such as Traefik 2.
+pub(crate) fn listener_endpoints(cluster: &VirtualCluster, address: SocketAddr) -> Value {
+    let addresses = json!([{"ip": (address.ip().to_string())}]);
+    let ports = json!([{"name": "http", "port": (i64::from(address.port())), "protocol": "TCP"}]);
+
+    let mut endpoints = cluster.object(VISIT_SERVICE);
+    // The host would mirror them into a second EndpointSlice, which would have the platform's labels.
+    endpoints.set_entry("metadata.labels", SKIP_MIRROR, "true");
+    endpoints.set("subsets", json!([{"addresses": addresses, "ports": ports}]));
+    endpoints
 }
 
 /// Points a copy at the listener. A GRPCRoute stays as it is, because its clients follow no redirect.
@@ -116,16 +129,31 @@ pub(crate) fn selects_other_protocol(settings: &Settings, kind: Kind, object: &V
 impl BackendPort {
     /// Returns whether a controller infers TLS or gRPC from this port of `service`.
     pub(crate) fn has_other_protocol(&self, service: &Value) -> bool {
-        let is_used = |port: &ServicePort<'_>| match self.number {
-            Some(number) => port.number().as_i64() == Some(number),
-            None => port.name() == Some(self.name.as_str()),
-        };
-        let Some(port) = Service(service).ports().find(is_used) else { return false };
+        let Some(port) = self.find_in(service) else { return false };
         let is_other = |name: &str| OTHER_PROTOCOLS.iter().any(|start| name.starts_with(start));
         let application = port.app_protocol().to_ascii_lowercase();
         port.number().as_i64() == Some(HTTPS_PORT)
             || port.name().is_some_and(is_other)
             || is_other(application.trim_start_matches("kubernetes.io/"))
+    }
+
+    /// Returns the port of `pod` to which this port of `service` leads.
+    pub(crate) fn target(&self, service: &Value, pod: &Value) -> Option<u16> {
+        let target = self.find_in(service)?.target();
+        if let Some(number) = target.as_i64() {
+            return u16::try_from(number).ok();
+        }
+
+        let mut declared = Pod(pod).containers().flat_map(Container::ports);
+        let named = declared.find(|port| port.field("name") == target)?;
+        u16::try_from(named.int("containerPort")?).ok()
+    }
+
+    fn find_in<'a>(&self, service: &'a Value) -> Option<ServicePort<'a>> {
+        Service(service).ports().find(|port| match self.number {
+            Some(number) => port.number().as_i64() == Some(number),
+            None => port.name() == Some(self.name.as_str()),
+        })
     }
 }
 
@@ -217,6 +245,21 @@ mod tests {
             let key = "nginx.ingress.kubernetes.io/backend-protocol";
             let ingress = parse(&format!("{{metadata: {{annotations: {{{key}: {protocol}}}}}}}"));
             assert_eq!(selects_other_protocol(&settings(""), Kind::Ingress, &ingress), expected);
+        }
+    }
+
+    #[test]
+    fn port_of_a_service_leads_to_a_number_or_a_name_of_the_pod() {
+        let service = parse(
+            "{spec: {ports: [{port: 80}, {port: 81, targetPort: 8081}, {port: 82, targetPort: web},
+                             {port: 83, targetPort: other}]}}",
+        );
+        let pod = parse("{spec: {containers: [{name: a}, {name: b, ports: [{name: web, containerPort: 8082}]}]}}");
+
+        for (number, expected) in [(80, Some(80)), (81, Some(8081)), (82, Some(8082)), (83, None), (84, None)] {
+            let source = Source::new(Kind::Service, "", "");
+            let port = BackendPort { service: source, number: Some(number), name: String::new() };
+            assert_eq!(port.target(&service, &pod), expected, "{number}");
         }
     }
 

@@ -1,15 +1,70 @@
-//! Previews on a host whose admission rejects their routes, or fails.
+//! Previews on a host whose admission rejects their routes or fails, or whose controller cannot reach the listener.
 
 use allotment_fields::Fields as _;
+use allotment_framework::watch_json;
+use allotment_testkit::simulated_node::PODS_CONTROLLER;
+use futures::StreamExt as _;
+use kube::runtime::watcher::Event;
 use serde_json::{Value, json};
 
 use super::listener::Listener;
-use super::preview::{Backend, Preview, add_host};
+use super::preview::{Backend, NETWORKING, Preview, add_host, ingress, manifest};
 use crate::garden::{User, Verb};
-use crate::lifecycle::{request, until};
+use crate::harness::kube_apiserver_in_soak;
+use crate::lifecycle::host::config;
+use crate::lifecycle::{pod_spec, request, until};
 use crate::teams::Fixture;
 
 const ADMISSION: &str = "admissionregistration.k8s.io/v1";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn preview_stays_awake_behind_a_failed_controller_and_a_stop_returns_its_routes() {
+    kube_apiserver_in_soak!();
+    let fixture = Fixture::new().await;
+    let host = add_host(&fixture, "lab").await;
+    let class = json!({"apiVersion": NETWORKING, "kind": "IngressClass", "metadata": {"name": "cloud"},
+        "spec": {"controller": PODS_CONTROLLER}});
+    User(host.client.clone()).can(Verb::Create, &class).await;
+    let classes = "--ingress-class public --ingress-class cloud --ingress-namespace edge";
+    fixture.operate(&format!("create host lab {classes}"), "is ready");
+    fixture.member("jane", "--team shop");
+    let preview = Preview::awake(&fixture, &host, "pr").await;
+    let has_failed = |condition: &Value| {
+        condition["reason"] == "NotRouted" && condition.text("message").contains("through IngressClass cloud")
+    };
+    preview.admin.wait_for(&config("lab"), |it| it.list("status.conditions").iter().any(has_failed)).await;
+    let set_class = async |class: &str| {
+        preview.user.can(Verb::Merge(json!({"spec": {"ingressClassName": class}})), &ingress("pr")).await;
+        until("the host has the class", async || {
+            preview.ingress_copy(&host).await["spec"]["ingressClassName"] == class
+        })
+        .await;
+    };
+
+    set_class("cloud").await;
+    preview.set_idle_time(&fixture, "2s");
+    wait_for_message(&preview, "KeptAwake", "Ingress default/pr uses IngressClass cloud").await;
+    preview.wait_for_routes(&host, Backend::Pods).await;
+
+    // The host's other entrances work. The Job keeps the preview in its second idle time.
+    let spec = json!({"template": {"spec": pod_spec("work", "Never")}});
+    preview.user.can(Verb::Create, &manifest("batch/v1", "Job", "work", spec)).await;
+    set_class("public").await;
+    preview.wait_for_routes(&host, Backend::Listener).await;
+
+    // The host is a cluster of this platform, so only a watch is sure to see its last state.
+    let mut changes = watch_json(host.client.clone(), &format!("/apis/{NETWORKING}/ingresses"), Default::default());
+    while !matches!(changes.next().await, Some(Ok(Event::InitDone))) {}
+    let returned = async {
+        loop {
+            let Some(Ok(Event::Apply(copy))) = changes.next().await else { panic!("the route has not returned") };
+            if !copy.to_string().contains(r#""name":"visits""#) {
+                return;
+            }
+        }
+    };
+    tokio::join!(fixture.server.interrupt(), returned);
+}
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "soak(slow): waits for the delay of a route"]

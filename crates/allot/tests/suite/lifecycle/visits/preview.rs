@@ -3,6 +3,7 @@
 use allotment_api::hosts::URLS;
 use allotment_api::names::ACTIVE_AT;
 use allotment_fields::Fields as _;
+use allotment_testkit::simulated_node::ENDPOINTS_CONTROLLER;
 use serde_json::{Value, json};
 
 use crate::garden::{User, Verb};
@@ -16,7 +17,7 @@ pub(super) const REWRITE: &str = "nginx.ingress.kubernetes.io/rewrite-target";
 pub(super) const SSL_REDIRECT: &str = "nginx.ingress.kubernetes.io/ssl-redirect";
 pub(super) const GATEWAY_GROUP: &str = "gateway.networking.k8s.io";
 pub(super) const GATEWAY_API: &str = "gateway.networking.k8s.io/v1";
-const NETWORKING: &str = "networking.k8s.io/v1";
+pub(super) const NETWORKING: &str = "networking.k8s.io/v1";
 
 /// The objects of its application have the cluster's name, and the first image is `NAME:1`.
 pub(super) struct Preview {
@@ -42,7 +43,7 @@ pub(super) async fn add_host(fixture: &Fixture, name: &str) -> Host {
     install(&host.client, GATEWAY_GROUP, "GRPCRoute", "grpcroutes").await;
     create_namespace(&host.client, "edge").await;
     let class = json!({"apiVersion": NETWORKING, "kind": "IngressClass", "metadata": {"name": "public"},
-        "spec": {"controller": "example.com/ingress"}});
+        "spec": {"controller": ENDPOINTS_CONTROLLER}});
     User(host.client.clone()).can(Verb::Create, &class).await;
     let flags = "--ingress-class public --gateway edge/main --ingress-namespace edge --allow-path-patterns";
     let [port] = allotment_testkit::ports::unused().expect("a port");
