@@ -29,8 +29,8 @@ pub fn find_contradictions(drain: &HostDrain) -> Vec<FieldError> {
     if drain.with_volumes && drain.accept_older_volumes {
         forbid("acceptOlderVolumes", "each claim gets a copy of its data; remove this field or withVolumes");
     }
-    if drain.interrupt_jobs && !drain.with_volumes {
-        forbid("interruptJobs", "a drain without withVolumes never waits for Jobs; remove this field");
+    if drain.interrupt_jobs && drain.host_is_lost {
+        forbid("interruptJobs", "the drain of a lost host never waits for Jobs; remove this field");
     }
     errors
 }

@@ -210,7 +210,7 @@ pub struct HostDrain {
     /// volumes of the clusters for seven days.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub with_volumes: bool,
-    /// If true, a cluster's Pods stop for `withVolumes` even while a Job runs, whose Pods then fail.
+    /// If true, a cluster's Pods stop even while a Job runs, whose Pods then fail.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub interrupt_jobs: bool,
     /// A change of this time repeats the transfers that have failed.

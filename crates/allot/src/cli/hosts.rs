@@ -52,8 +52,8 @@ pub(crate) struct HostDrain {
     /// Copy the data of claims and snapshots to the new host. A cluster's Pods stop meanwhile
     #[arg(long, conflicts_with_all = ["accept_empty_volumes", "accept_older_volumes", "lost"])]
     pub(crate) with_volumes: bool,
-    /// With --with-volumes, stop a cluster's Pods even while a Job runs, whose Pods then fail
-    #[arg(long, requires = "with_volumes", conflicts_with_all = ["accept_empty_volumes", "accept_older_volumes", "lost"])]
+    /// Stop a cluster's Pods even while a Job runs, whose Pods then fail
+    #[arg(long, conflicts_with = "lost")]
     pub(crate) interrupt_jobs: bool,
     /// Also move clusters with volumes. They get empty ones, and this host keeps the old ones for seven days
     #[arg(long)]

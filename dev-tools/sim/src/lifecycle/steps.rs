@@ -310,7 +310,7 @@ impl<'a> Actors<'a> {
         }
         let drain = json!({
             "acceptEmptyVolumes": (consent.empty), "acceptOlderVolumes": (consent.older), "hostIsLost": is_lost,
-            "withVolumes": null, "interruptJobs": null, "requestedAt": null,
+            "withVolumes": null, "interruptJobs": (!is_lost), "requestedAt": null,
         });
         self.set_drain(host, drain).await;
     }

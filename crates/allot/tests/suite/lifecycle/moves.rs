@@ -69,7 +69,10 @@ async fn drained_cluster_starts_on_the_new_host_only_after_it_has_stopped() {
 
     fixture.operate("host uncordon old", "");
     fixture.operate_until("host drain new --accept-empty-volumes", 1, "would get its older volume on host old").await;
-    fixture.operate("host drain new --accept-older-volumes", "Moved cluster garden-shop/dev to host old");
+    run_pod(&dev, "seed", pod_spec("once", "Never"), "Running").await;
+    fixture.operate_until("host drain new --accept-older-volumes", 1, "Pod default/seed has not finished").await;
+    fixture
+        .operate("host drain new --accept-older-volumes --interrupt-jobs", "Moved cluster garden-shop/dev to host old");
     wait_for_event(&dev, "the claim now has the volume that was last used at").await;
     until("the claim has its first volume", async || {
         values::<PersistentVolumeClaim>(&dev, "/spec/volumeName").await == first
