@@ -29,6 +29,7 @@ pub(crate) async fn claim(
     on_conflict: PortConflict,
 ) -> Result<(Listener, Embedded), Failure> {
     dir.check_unmarked()?;
+    dir.check_no_plain_copies()?;
     if dir.is_new() {
         let listener = bind(choose_address(requested, None)).await?;
         dir.create()?;

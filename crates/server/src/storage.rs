@@ -184,6 +184,7 @@ pub(crate) fn check_storage(dir: &DataDir, uses_etcd: bool) -> Result<(), Failur
 
 /// Creates, marks and locks the directory of a replica on etcd.
 fn claim_for_etcd(dir: &DataDir) -> Result<File, Failure> {
+    dir.check_no_plain_copies()?;
     dir.create()?;
     let marker = dir.root().join(ETCD_MARKER);
     try_lock(&marker).map_err(|error| unusable("lock", &marker, &error))?.ok_or_else(|| {

@@ -34,6 +34,8 @@ const STORE: &str = "store";
 /// The store's format marker, which is the first file that it writes.
 const STORE_FORMAT: &str = "FORMAT";
 const PKI: &str = "pki";
+/// The directory to which a migration moves the store and the keys of its source.
+pub const MIGRATED: &str = "migrated";
 const ADDRESS: &str = "address";
 const PLATFORM: &str = "platform";
 const MOVED: &str = "moved";

@@ -65,6 +65,9 @@ pub(crate) struct Run {
     /// After a failure, write the cluster's objects, Events and logs to this directory, without its Secrets
     #[arg(long, value_name = "DIR")]
     pub(crate) export_on_failure: Option<std::path::PathBuf>,
+    /// Write the files of --export-on-failure, which are plain text, even if the platform is encrypted
+    #[arg(long, requires = "export_on_failure")]
+    pub(crate) unencrypted: bool,
     /// If the team or namespace has its maximum of clusters, wait until --timeout for one to be deleted
     #[arg(long)]
     pub(crate) wait_for_room: bool,

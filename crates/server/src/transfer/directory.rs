@@ -15,7 +15,7 @@ use allotment_store::{
 };
 use allotment_system::daemon::CONFIG_FLAG;
 use allotment_system::data_dir::marker::{MARKER_FILE, Marker};
-use allotment_system::data_dir::{DataDir, unusable};
+use allotment_system::data_dir::{DataDir, MIGRATED, unusable};
 use allotment_system::exit::Failure;
 use allotment_system::files::{create_private_dir, private_temp_dir, sync_dir};
 use allotment_system::paths;
@@ -28,7 +28,6 @@ use crate::shared_identity::SharedIdentity;
 use crate::store_errors::{offline_store_failure, store_failure};
 
 const INCOMING: &str = "incoming";
-const MIGRATED: &str = "migrated";
 
 /// A copy of a running store is rarely inconsistent, so repeated failures mean that the store is damaged.
 const MAX_COPY_ATTEMPTS: usize = 5;

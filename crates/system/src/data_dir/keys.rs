@@ -1,17 +1,21 @@
 //! The private key files in the data directory, which are encrypted if there is a keyring.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use allotment_machinery::text::join_truncated;
 use allotment_store::{DecryptError, Keyring};
 use zeroize::Zeroizing;
 
-use super::{DataDir, unusable};
+use super::{DataDir, MIGRATED, PKI, unusable};
 use crate::exit::{Code, Failure};
 use crate::files::{sync_dir, write_private};
 
 pub(super) const CA_KEY: &str = "ca.key";
 pub(super) const SERVICE_ACCOUNT_KEY: &str = "sa.key";
+/// The start of the names under which the store saves damaged data.
+const DAMAGED_PREFIX: &str = "damaged-";
+const MAX_NAMED_COPIES: usize = 5;
 
 impl DataDir {
     /// Returns the PEM text of the key file `name`.
@@ -44,6 +48,50 @@ impl DataDir {
         Ok(())
     }
 
+    /// Fails if there is a keyring, and a migration or a repair has set data aside in plain text.
+    ///
+    /// No server reads or rewrites those copies. They can hold the only trace of lost data, so only the user deletes them.
+    pub fn check_no_plain_copies(&self) -> Result<(), Failure> {
+        if self.keyring().is_none() {
+            return Ok(());
+        }
+
+        // A store and its key files are encrypted by the same start, so the CA's key tells the state of both.
+        let mut copies = Vec::new();
+        if self.has_initialized_store() && is_plain_key(&self.pki()) {
+            copies = self.list_damaged_copies()?;
+        }
+        let migrated = self.root().join(MIGRATED);
+        if is_plain_key(&migrated.join(PKI)) {
+            copies.push(migrated);
+        }
+        if copies.is_empty() {
+            return Ok(());
+        }
+
+        let paths = join_truncated(copies.iter().map(|path| path.display()), MAX_NAMED_COPIES);
+        let message = format!(
+            "these copies from a migration, a repair or a crash would keep Secrets in plain text on the encrypted \
+             platform: {paths}; delete them, or move them to a safe place outside the data directory"
+        );
+        Err(Failure::new(Code::DataDirUnusable, message))
+    }
+
+    fn list_damaged_copies(&self) -> Result<Vec<PathBuf>, Failure> {
+        let store = self.store();
+        let unreadable = |error| unusable("read", &store, &error);
+
+        let mut copies = Vec::new();
+        for entry in fs::read_dir(&store).map_err(unreadable)? {
+            let entry = entry.map_err(unreadable)?;
+            if entry.file_name().to_string_lossy().starts_with(DAMAGED_PREFIX) {
+                copies.push(entry.path());
+            }
+        }
+        copies.sort();
+        Ok(copies)
+    }
+
     /// Fails if the CA's key is encrypted with a key that is missing. A damaged store may have no readable frame that
     /// would show this.
     pub fn check_keyring(&self) -> Result<(), Failure> {
@@ -56,7 +104,45 @@ impl DataDir {
     }
 }
 
+fn is_plain_key(pki: &Path) -> bool {
+    fs::read(pki.join(CA_KEY)).is_ok_and(|bytes| !Keyring::is_sealed(&Zeroizing::new(bytes)))
+}
+
 fn undecryptable(path: &Path, error: &DecryptError) -> Failure {
     let fix = if *error == DecryptError::Damaged { "; restore it from a backup" } else { "" };
     Failure::new(Code::DataDirUnusable, format!("cannot decrypt {}: {error}{fix}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_plain_copies_keep_an_encrypted_platform_from_starting() {
+        let temp = tempfile::tempdir().unwrap();
+        let plain = DataDir::inspect(&temp.path().join("data")).unwrap();
+        let encrypted = plain.clone().with_keyring(Some(Keyring::parse(&Keyring::generate_line()).unwrap()));
+        let refusal = || encrypted.check_no_plain_copies().err().map(|failure| failure.error.to_string());
+        let migrated = plain.root().join(MIGRATED);
+        for dir in [&plain.store(), &plain.pki(), &migrated] {
+            fs::create_dir_all(dir).unwrap();
+        }
+        fs::write(plain.store().join("FORMAT"), "").unwrap();
+        plain.write_key(CA_KEY, "key").unwrap();
+        assert_eq!(refusal(), None);
+
+        fs::write(plain.store().join("damaged-log-1"), "").unwrap();
+        assert!(plain.check_no_plain_copies().is_ok());
+        assert!(refusal().unwrap().contains("damaged-log-1"));
+
+        fs::rename(plain.pki(), migrated.join(PKI)).unwrap();
+        assert!(refusal().unwrap().contains(MIGRATED));
+
+        // The copies of an encrypted store are encrypted.
+        for dir in [plain.pki(), migrated.join(PKI)] {
+            fs::create_dir_all(&dir).unwrap();
+            fs::write(dir.join(CA_KEY), encrypted.keyring().unwrap().seal(b"", b"key")).unwrap();
+        }
+        assert_eq!(refusal(), None);
+    }
 }

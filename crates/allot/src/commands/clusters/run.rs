@@ -9,6 +9,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use allotment_api::requests::ClusterRequest;
 use allotment_client::access::own_access::Entrance;
+use allotment_client::access::sign_in::login_info;
 use allotment_client::calls::errors;
 use allotment_client::calls::scope::Scope;
 use allotment_client::calls::wait::with_timeout;
@@ -70,6 +71,9 @@ struct MaxLifetime {
 pub(crate) async fn run(target: &Target, arguments: Run) -> Outcome {
     let prepare = async {
         let prepared = create::prepare(target, arguments.namespace.as_deref(), &arguments.flags).await?;
+        if arguments.export_on_failure.is_some() && !arguments.unencrypted {
+            check_allows_plain_files(&prepared.scope).await?;
+        }
         let max_lifetime = find_max_lifetime(&prepared.scope, &arguments).await;
         Ok::<_, Failure>((prepared, max_lifetime))
     };
@@ -97,6 +101,21 @@ pub(crate) async fn run(target: &Target, arguments: Run) -> Outcome {
     }
     // An `Outcome` can hold only the exit codes of allot itself.
     std::process::exit(result?)
+}
+
+/// Fails on an encrypted platform. This precedes the run, because a refusal after a failure would lose the evidence.
+async fn check_allows_plain_files(scope: &Scope) -> anyhow::Result<()> {
+    const UNKNOWN: &str = "cannot tell whether the platform is encrypted, so --export-on-failure needs --unencrypted";
+
+    let info = login_info(&scope.platform).await.context(UNKNOWN)?;
+    // A release that does not publish its version does not publish its keys either.
+    anyhow::ensure!(info.version.is_some(), UNKNOWN);
+    anyhow::ensure!(
+        info.encryption_keys.is_empty(),
+        "the platform is encrypted, and --export-on-failure would write the cluster's objects and logs in plain text; \
+         use --keep-on-failure instead, or pass --unencrypted"
+    );
+    Ok(())
 }
 
 /// Returns the limit that the Purposes of the request will set.

@@ -69,6 +69,9 @@ async fn encrypted_platform_writes_no_plain_file_by_default() {
     assert!(!reveals_password(&read(&jane, "file")));
     check_imports(&jane).await;
 
+    jane.cannot("run --export-on-failure evidence -- true", "objects and logs in plain text");
+    jane.cannot("run --export-on-failure evidence --unencrypted -- false", "Exported the objects");
+
     // The script ends before it asks for a snapshot, for which Pods would stop.
     check_command(&mut backup_script(&jane), "garden-shop base .", 1, NEEDS_KEY);
     check_command(backup_script(&jane).env("KEY_FILE", "lost keys"), "garden-shop base .", 1, "key file lost keys");
