@@ -81,7 +81,10 @@ Examples:
   allot create snapshot golden --from-file golden.snapshot
 
 You need the verb `use` on the snapshot. The file holds the cluster's Secrets, so an encrypted platform requires your \
-own key, a pipe or --unencrypted. The file gets mode 0600, and appears only once it is complete.")]
+own key, a pipe or --unencrypted. The file gets mode 0600, and appears only once it is complete.
+
+A file never holds loaded images. If the snapshot has any, the command writes the file and exits with 4, unless you \
+pass --without-images.")]
 pub(crate) struct ExportSnapshot {
     #[command(flatten)]
     pub(crate) object: ObjectArgs,
@@ -90,6 +93,9 @@ pub(crate) struct ExportSnapshot {
     pub(crate) file: PathBuf,
     #[command(flatten)]
     pub(crate) key: ExportKeyFlags,
+    /// Accept that the file has only the names of the cluster's loaded images
+    #[arg(long)]
+    pub(crate) without_images: bool,
     /// Only check the key and the file's path. The snapshot need not exist yet
     #[arg(long)]
     pub(crate) dry_run: bool,

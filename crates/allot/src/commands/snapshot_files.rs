@@ -69,8 +69,13 @@ pub(super) async fn export(target: &Target, arguments: ExportSnapshot) -> Outcom
     if manifest.is_virtual && manifest.volumes.is_none() {
         note("warning: the snapshot has no data of volumes; to include it, take the snapshot with --with-volumes");
     }
-    if !manifest.images.is_empty() {
-        note(&format!("warning: the file does not hold the loaded images {}", manifest.images.join(", ")));
+    if !manifest.images.is_empty() && !arguments.without_images {
+        let message = format!(
+            "{title} has everything but the loaded images {}; keep them elsewhere to load them again after an import, \
+             and accept their absence with --without-images",
+            manifest.images.join(", ")
+        );
+        return Err(Failure::new(Code::Partial, message));
     }
     Ok(())
 }

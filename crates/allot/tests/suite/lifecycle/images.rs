@@ -75,6 +75,13 @@ async fn another_team_must_pull_a_loaded_image() {
     admin.can(load, &cluster_of(&admin, "dev").await).await;
     let pinned = format!("web:1@{digest}");
 
+    // A file lacks the image, so the export is partial unless the user has chosen that.
+    let jane = fixture.person("jane");
+    jane.can("create snapshot golden --cluster dev", "Created");
+    jane.is_partial("export snapshot golden partial", "the loaded images docker.io/library/web:1");
+    jane.can("create snapshot restored --from-file partial", "1 loaded image");
+    jane.can("export snapshot golden chosen --without-images", "Wrote chosen");
+
     fixture.operate("create team blog", "Created team");
     let other = fixture.member("omar", "--team blog").cluster("other --pods").await;
     let without_pull =

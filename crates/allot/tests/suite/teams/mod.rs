@@ -152,6 +152,12 @@ impl Person<'_> {
         check_command(&mut self.command(), line, 1, expected);
     }
 
+    /// Like [`Self::cannot`], for a command that has done a part of its work.
+    #[track_caller]
+    pub(crate) fn is_partial(&self, line: &str, expected: &str) {
+        check_command(&mut self.command(), line, 4, expected);
+    }
+
     /// Like [`Self::cannot`], for a request that the platform has denied.
     #[track_caller]
     pub(crate) fn is_denied(&self, line: &str, expected: &str) {
