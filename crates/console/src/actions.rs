@@ -46,7 +46,11 @@ async fn dispatch(console: &Console, action: &str, form: &Form) -> Result<Reply,
         "request" if form.get("role").is_empty() => requests::request(&cx, &scope, form).await,
         "request" => requests::create_cluster(&cx, &scope, form).await,
         "extend" => requests::extend(&scope, &form.object(&cx).await?, form).await,
-        "upgrade" => requests::change(&scope, &form.object(&cx).await?, Change::Upgrade(form.get("version"))).await,
+        "upgrade" => {
+            let change =
+                Change::Upgrade { version: form.get("version"), deletes_pods: form.get("delete-pods") == "true" };
+            requests::change(&scope, &form.object(&cx).await?, change).await
+        }
         "sleep" => {
             let change = Change::Sleep { interrupts_jobs: form.get("jobs") == "true" };
             requests::change(&scope, &form.object(&cx).await?, change).await

@@ -55,6 +55,21 @@ pub enum LandscapeError {
         /// The conflicting objects.
         found: String,
     },
+    /// The OIDC issuer would open an owner's host, whose Pods need the freedoms that it then withdraws.
+    #[error(
+        "an OIDC issuer opens host {host} to tenants, which would stop the Pods {pods}; start without the issuer \
+         first, and run `allot create host {host} --owner-only=false`, with --keep for the freedoms that all people may \
+         have, or with --yes to stop the Pods"
+    )]
+    IssuerStopsPods {
+        /// The host's name.
+        host: String,
+        /// The Pods, with their clusters and the freedoms that they use.
+        pods: String,
+    },
+    /// The Pods of a virtual cluster cannot be read.
+    #[error("cannot read the Pods of a virtual cluster")]
+    ReadPods(#[source] allotment_store::StoreError),
     /// An embedded manifest is invalid.
     #[error("cannot decode the embedded {kind}")]
     Manifest {

@@ -244,6 +244,17 @@ impl LogicalClusters {
         self.server.set_routes(Logins::new(info, self.directory.clone(), self.env.clone(), token_lifetime));
     }
 
+    /// Checks the effect of the OIDC issuer, if there is one. Call it before the controllers start, which open the hosts.
+    ///
+    /// # Errors
+    /// Fails if the issuer would stop a Pod on an owner's host, or if the Pods cannot be read.
+    pub async fn check_issuer(&self, platform: &Client) -> Result<(), crate::LandscapeError> {
+        if !self.trusts_issuer.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        crate::issuer::check_stops_no_pod(platform, self.server.store()).await
+    }
+
     /// Makes `client` the client of a host of virtual clusters. Call it before the controllers start.
     pub fn set_in_process_host(&self, name: &str, client: Client) {
         self.virtual_clusters.set_in_process_host(name, client);

@@ -3,12 +3,14 @@
 use std::sync::Arc;
 
 use allotment_api::hosts::Freedom;
+use allotment_api::nodes::Mount;
 use allotment_store::{Store, StoreError, Tenant};
 use allotment_workloads::{Kind, Object, is_finished};
 
 use crate::policy::registry::registry_image;
 use crate::replica::{Sources, parse};
 use crate::translate::claim_deletion::has_data;
+use crate::translate::mounts::{Place, claim_name};
 use crate::translate::stop::{describe_running_work, is_stopped};
 use crate::views::Pod;
 
@@ -58,8 +60,34 @@ pub async fn pods_stopped_by(
     Ok(stopped)
 }
 
+/// Returns `NAMESPACE/NAME` for each Pod that is deleted if the cluster's mounts change from `before` to `after`.
+///
+/// # Errors
+/// Fails if the store cannot be read.
+pub async fn pods_losing_mounts(
+    store: Arc<dyn Store>,
+    tenant: &Tenant,
+    before: &[Mount],
+    after: &[Mount],
+) -> Result<Vec<String>, StoreError> {
+    let entries = Sources(store).entries(tenant, Kind::Pod, None).await?;
+    let pods = entries.iter().filter_map(|entry| parse(&entry.body())).filter(|pod| loses_mount(pod, before, after));
+    Ok(pods.map(|pod| format!("{}/{}", pod.namespace(), pod.name())).collect())
+}
+
+fn loses_mount(pod: &Object, before: &[Mount], after: &[Mount]) -> bool {
+    // The Pod's copy names the claim, which stays if only the mount's path changes.
+    let is_withdrawn = |used: &Mount| after.iter().all(|kept| claim_name(kept) != claim_name(used));
+    let mut places = Pod(pod).volumes().filter_map(|volume| Place::of(volume, before));
+    is_active(pod) && places.any(|place| is_withdrawn(place.mount))
+}
+
+fn is_active(pod: &Object) -> bool {
+    !is_finished(pod) && !is_stopped(pod) && !pod.is_terminating()
+}
+
 fn stops_without(pod: &Object, freedom: Freedom) -> bool {
-    if is_finished(pod) || is_stopped(pod) || pod.is_terminating() {
+    if !is_active(pod) {
         return false;
     }
 
@@ -76,6 +104,26 @@ fn stops_without(pod: &Object, freedom: Freedom) -> bool {
 mod tests {
     use super::*;
     use crate::translate::tests::object;
+
+    #[test]
+    fn pod_is_deleted_only_if_its_own_directory_is_withdrawn() {
+        let mount = |directory: &str, path: &str, read_only| Mount {
+            directory: directory.to_owned(),
+            path: path.to_owned(),
+            read_only,
+        };
+        let before = [mount("/home/src", "/src", false), mount("/home/data", "/data", false)];
+        let pod = object(Kind::Pod, "spec: {volumes: [{name: src, hostPath: {path: /src/web}}]}");
+        for (after, expected) in [
+            (mount("/home/src", "/src", false), false),
+            (mount("/home/src", "/moved", false), false),
+            (mount("/home/src", "/src", true), true),
+            (mount("/home/other", "/src", false), true),
+            (mount("/home/data", "/data", false), true),
+        ] {
+            assert_eq!(loses_mount(&pod, &before, std::slice::from_ref(&after)), expected, "{after:?}");
+        }
+    }
 
     #[test]
     fn only_an_active_pod_stops_without_the_freedom_that_it_uses() {

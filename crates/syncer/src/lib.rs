@@ -36,7 +36,7 @@ mod visits;
 mod volumes;
 
 pub use allotment_volumes::Contents;
-pub use at_stake::{StoppedPod, claims_with_data, find_running_work, pods_stopped_by};
+pub use at_stake::{StoppedPod, claims_with_data, find_running_work, pods_losing_mounts, pods_stopped_by};
 pub use host::PodListeners;
 pub use provider::{ProviderOptions, VirtualProvider};
 pub use replica::{Directory, VirtualClusters, is_virtual};

@@ -139,6 +139,9 @@ pub(crate) struct CreateCluster {
     /// Delete the cluster and its access after this time [default: from the Purpose, or never]
     #[arg(long, value_name = "DURATION", value_parser = lifetimes::parse, allow_hyphen_values = true)]
     pub(crate) lifetime: Option<Duration>,
+    /// Delete the Pods that use a changed or removed mount, instead of listing them and failing
+    #[arg(long)]
+    pub(crate) delete_pods: bool,
     #[command(flatten)]
     pub(crate) sleep: super::SleepFlags,
     #[command(flatten)]

@@ -20,6 +20,7 @@ const HEADINGS: [Heading; 5] = [
             "nodes",
             "mounts",
             "no_mounts",
+            "delete_pods",
             "registry",
             "version",
             "from",

@@ -30,4 +30,7 @@ pub(crate) struct UpgradeCluster {
     /// Only check the upgrade, and list the objects that the new version would not serve
     #[arg(long)]
     pub(crate) dry_run: bool,
+    /// On a cluster with nodes, delete the Pods that have no controller, instead of listing them and failing
+    #[arg(long)]
+    pub(crate) delete_pods: bool,
 }

@@ -40,8 +40,12 @@ pub(super) async fn create_team(target: &Target, arguments: CreateTeam) -> Outco
         None if keep.is_some() => return Err(Failure::new(Code::Usage, "--keep needs --owner")),
         None => None,
     };
-    let namespace =
-        team.create(arguments.owner.as_deref(), quota, arguments.default_purpose, arguments.timeout).await?;
+    let creation =
+        Box::pin(team.create(arguments.owner.as_deref(), quota, arguments.default_purpose, arguments.timeout));
+    let namespace = match &opening {
+        Some(opening) => opening.give_access(platform, creation).await?,
+        None => creation.await?,
+    };
     if let Some(opening) = opening {
         opening.finish(platform).await;
     }
@@ -60,7 +64,9 @@ pub(super) async fn invite(target: &Target, arguments: Invite) -> Outcome {
     let now = Timestamp::from_second(Timestamp::now().as_second() + 1).context("the clock is wrong")?;
     let expiry = now.checked_add(Duration::from_secs(ttl.as_secs())).context("--ttl is too long")?;
     let opening = opening.announce(platform).await?;
-    let Invited { user, roles, code } = Team { platform, name: &team }.invite(&user, role.as_deref(), expiry).await?;
+    let team = Team { platform, name: &team };
+    let invitation = Box::pin(team.invite(&user, role.as_deref(), expiry));
+    let Invited { user, roles, code } = opening.give_access(platform, invitation).await?;
     opening.finish(platform).await;
     note(&format!("Invited {user} as {roles}. Send this command privately. It works once, until {expiry}."));
     warn_of_loopback(&info);
@@ -82,7 +88,7 @@ pub(super) async fn run(target: &Target, command: TeamCommand) -> Outcome {
             if let Some(demotion) = &demotion {
                 offboarding::announce_stops(demotion.stops());
             }
-            add(&team, &subject, role.as_deref()).await?;
+            opening.give_access(platform, Box::pin(add(&team, &subject, role.as_deref()))).await?;
             opening.finish(platform).await;
 
             let Some(demotion) = demotion else { return Ok(()) };

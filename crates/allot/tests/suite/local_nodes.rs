@@ -1,8 +1,10 @@
 //! The verb for local nodes, and the admission of NodePools. No test here starts a node.
 
-use allotment_api::names::{ADMISSION_SIGNATURE, API_VERSION};
+use allotment_api::names::{ADMISSION_SIGNATURE, API_VERSION, SHARED_FILE};
 use allotment_api::nodes::NodePool;
-use allotment_api::nodes::names::{HAS_LOCAL_NODES, LOCAL_NODES_ROLE, LOCAL_NODES_VERB, MAY_USE_LOCAL_NODES};
+use allotment_api::nodes::names::{
+    ALLOW_ROOT, HAS_LOCAL_NODES, LOCAL_NODES_ROLE, LOCAL_NODES_VERB, MAY_USE_LOCAL_NODES,
+};
 use allotment_api::traits::LOCAL_NODES;
 use kube::Api;
 use kube::api::{Patch, PatchParams};
@@ -29,6 +31,14 @@ fn object(kind: &str, name: &str, spec: Value) -> Value {
 pub(crate) fn access(name: &str, field: &str, target: &str) -> Value {
     let rules = json!([{"apiGroups": [""], "resources": ["namespaces"], "verbs": ["get"]}]);
     object("AccessRequest", name, json!({field: {"name": target}, "permissions": [{"rules": rules}]}))
+}
+
+/// Returns the access of a shared file that can create Pods.
+fn root_share(name: &str, field: &str, target: &str) -> Value {
+    let mut share = access(name, field, target);
+    share["metadata"]["annotations"] = json!({SHARED_FILE: "true"});
+    share["spec"]["permissions"][0]["rules"] = json!([{"apiGroups": [""], "resources": ["pods"], "verbs": ["create"]}]);
+    share
 }
 
 /// Returns a user with the verb and a colleague without it. Both can write all kinds, and have every verb in `team`.
@@ -92,6 +102,17 @@ async fn every_path_to_a_cluster_needs_the_verb() {
     share("--user eve --role edit", 1, "would give root");
     share("--with eve", 0, "role view");
     share("--with eve --role edit --allow-root", 0, "role edit");
+    share("--with eve --ttl 1h", 0, "role edit");
+    // A lower role ends the consent, but not the tokens that the earlier role could create.
+    share("--with eve --role view", 3, "role view");
+    share("--with eve --role edit", 1, "would give root");
+
+    // The console and manifests get the same protection.
+    let mut file = root_share("sized.bob", "requestRef", "sized");
+    owner.cannot(Create, &file, &["would give root", ALLOW_ROOT]).await;
+    file["metadata"]["annotations"][ALLOW_ROOT] = json!("true");
+    wait_for(&garden, &owner.can(Create, &file).await, "Granted", "").await;
+    let early = owner.can(Create, &root_share("early", "clusterRef", "direct")).await;
 
     let cluster = object("Cluster", "direct", json!({"clusterProviderRef": {"name": "nested", "profile": "marked"}}));
     colleague.cannot(Create, &cluster, DENIED).await;
@@ -99,6 +120,10 @@ async fn every_path_to_a_cluster_needs_the_verb() {
     admin.wait_for(&cluster, |it| it["metadata"]["annotations"][HAS_LOCAL_NODES] == "true").await;
     let direct = colleague.can(Create, &access("direct", "clusterRef", "direct")).await;
     wait_for(&garden, &direct, "Denied", LOCAL_NODES_VERB).await;
+    owner.cannot(Create, &root_share("late", "clusterRef", "direct"), &["would give root"]).await;
+    wait_for(&garden, &early, "Denied", "would give root").await;
+    let allow = Merge(json!({"metadata": {"annotations": {ALLOW_ROOT: "true"}}}));
+    wait_for(&garden, &owner.can(allow, &early).await, "Granted", "").await;
 
     for (name, dedicated) in [("spare", true), ("shared", false)] {
         let spec =

@@ -26,6 +26,11 @@ pub const POOLS_CONFIG_MAP: &str = "allotment-node-pools";
 pub const LOCAL_NODES_ROLE: &str = "allotment:local-nodes";
 /// Annotation that admission keeps on an object while every author of its spec had [`LOCAL_NODES_VERB`].
 pub const MAY_USE_LOCAL_NODES: &str = "cluster.openmcp.cloud/may-use-local-nodes";
+/// AccessRequest annotation: `true` accepts that sharing a cluster with local nodes gives root on the machine.
+pub const ALLOW_ROOT: &str = "allotment.dev/allow-root";
+/// Annotation of a ClusterRequest or a Cluster that accepts the deletion of Pods by an upgrade or a change of mounts.
+/// It counts only for the write that changes its value, so it never covers a later change.
+pub const DELETE_PODS: &str = "allotment.dev/delete-pods";
 /// Annotation of a Cluster to which its provider may give local nodes. Only the platform can set it.
 pub const HAS_LOCAL_NODES: &str = "cluster.openmcp.cloud/local-nodes";
 /// Annotation with a ClusterRequest's `spec.nodes`. Admission sets it on the request, and the provider on its NodePool.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use allotment_api::names::SHARED_FILE;
 use allotment_api::names::{GRANTED_AT, LIVE_IN, access_secret};
+use allotment_api::nodes::names::ALLOW_ROOT;
 use allotment_api::reasons::{AccessReason, Verdict};
 use allotment_api::requests::AccessSubject;
 use allotment_api::requests::{
@@ -48,6 +49,8 @@ pub struct RoleAccess<'a> {
     pub subject: Option<&'a AccessSubject>,
     /// Whether the Secret's token goes to another person, which opens an owner's host.
     pub is_shared_file: bool,
+    /// Whether the role may make another person root on the platform's machine, as it does on local nodes.
+    pub allows_root: bool,
 }
 
 /// The lifetime of an access.
@@ -206,7 +209,15 @@ impl RoleAccess<'_> {
         if self.is_shared_file {
             access.annotations_mut().insert(SHARED_FILE.to_owned(), "true".to_owned());
         }
+        if self.gives_root() {
+            access.annotations_mut().insert(ALLOW_ROOT.to_owned(), "true".to_owned());
+        }
         access
+    }
+
+    /// The consent counts only with a role that needs it, so that it does not wait for a later one.
+    fn gives_root(&self) -> bool {
+        self.allows_root && self.role.is_some_and(|role| role > Role::View)
     }
 
     async fn apply(
@@ -295,6 +306,12 @@ impl RoleAccess<'_> {
         let is_marked = existing.annotations().get(SHARED_FILE).is_some_and(|value| value == "true");
         if self.is_shared_file && !is_marked {
             patch["metadata"]["annotations"][SHARED_FILE] = json!("true");
+        }
+        let has_consent = existing.annotations().contains_key(ALLOW_ROOT);
+        if self.gives_root() {
+            patch["metadata"]["annotations"][ALLOW_ROOT] = json!("true");
+        } else if has_consent && self.role == Some(Role::View) {
+            patch["metadata"]["annotations"][ALLOW_ROOT] = json!(null);
         }
         if patch == json!({}) {
             return Ok(());

@@ -1,6 +1,7 @@
 //! Upgrades a cluster, puts it to sleep and wakes it.
 
 use allotment_api::names::UPGRADE_TO;
+use allotment_api::nodes::names::DELETE_PODS;
 use allotment_api::reasons::{ConditionType, LifecycleCondition, LifecycleReason, Verdict, WarningReason};
 use allotment_api::requests::{ClusterRequest, SleepSettings};
 use allotment_system::exit::Failure;
@@ -17,7 +18,11 @@ use crate::calls::wait::{self, WaitStatus};
 /// A change of a granted cluster.
 #[derive(Clone, Copy, Debug)]
 pub enum Change<'a> {
-    Upgrade(&'a str),
+    Upgrade {
+        version: &'a str,
+        /// Whether the drain of the nodes may delete Pods that have no controller.
+        deletes_pods: bool,
+    },
     Sleep {
         interrupts_jobs: bool,
     },
@@ -62,6 +67,11 @@ pub(crate) async fn patch_request(
     patched.map_err(|error| scope.error::<ClusterRequest>(&name, &error))
 }
 
+/// Lets the change in a merge patch delete Pods. Only a new value of the annotation counts.
+pub(crate) fn accept_pod_deletions(patch: &mut Value) {
+    patch["metadata"]["annotations"][DELETE_PODS] = json!(Timestamp::now().to_string());
+}
+
 impl Change<'_> {
     /// Writes the change into the request, and returns the result.
     pub async fn submit(
@@ -76,8 +86,13 @@ impl Change<'_> {
     fn patch(self, request: &ClusterRequest) -> Value {
         let sleep = match self {
             // The request can have the version from an earlier release, so that admission sees no change.
-            Change::Upgrade(version) => {
-                return json!({"metadata": {"annotations": {UPGRADE_TO: version}}, "spec": {"kubernetes": {"version": version}}});
+            Change::Upgrade { version, deletes_pods } => {
+                let metadata = json!({"annotations": {UPGRADE_TO: version}});
+                let mut patch = json!({"metadata": metadata, "spec": {"kubernetes": {"version": version}}});
+                if deletes_pods {
+                    accept_pod_deletions(&mut patch);
+                }
+                return patch;
             }
             Change::Sleep { interrupts_jobs } => {
                 json!({"requested": true, "interruptJobs": interrupts_jobs.then_some(true)})
@@ -128,7 +143,7 @@ impl Change<'_> {
 
     /// Returns an error if waiting cannot help.
     fn progress(self, request: &ClusterRequest) -> Result<WaitStatus, String> {
-        let is_upgrade = matches!(self, Change::Upgrade(_));
+        let is_upgrade = matches!(self, Change::Upgrade { .. });
         let type_ = if is_upgrade { LifecycleCondition::VersionApplied } else { LifecycleCondition::Sleeping };
         let (reason, message) =
             lifecycle_condition(request, type_).map(|(reason, text)| (reason, text.to_owned())).unzip();
@@ -156,8 +171,8 @@ impl Change<'_> {
             (Change::Wake, Some(LifecycleReason::SleepRequested)) => {
                 WaitStatus::Pending("waiting for the platform".to_owned())
             }
-            (Change::Upgrade(_), None) if ConditionType::Ready.is_true(&status.conditions) => WaitStatus::Done,
-            (Change::Upgrade(_), None) => WaitStatus::Pending(status.message),
+            (Change::Upgrade { .. }, None) if ConditionType::Ready.is_true(&status.conditions) => WaitStatus::Done,
+            (Change::Upgrade { .. }, None) => WaitStatus::Pending(status.message),
             _ => WaitStatus::Pending(message.unwrap_or_else(|| "waiting for the platform".to_owned())),
         })
     }
@@ -166,7 +181,7 @@ impl Change<'_> {
     pub fn describe(self, request: &ClusterRequest) -> String {
         let name = request.name_any();
         match self {
-            Change::Upgrade(_) => {
+            Change::Upgrade { .. } => {
                 format!("Cluster {name} runs Kubernetes {}.", granted(request).map_or("", |granted| &granted.version))
             }
             Change::Sleep { .. } => {

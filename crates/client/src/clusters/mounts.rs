@@ -12,6 +12,7 @@ use kube::ResourceExt as _;
 use kube::api::{Patch, PatchParams, ValidationDirective};
 use serde_json::json;
 
+use super::changes::accept_pod_deletions;
 use crate::calls::scope::{Scope, post_params};
 use crate::calls::wait::{WaitStatus, until};
 
@@ -20,7 +21,9 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(15);
 const PENDING: &str = "the nodes have not attached the mounts yet";
 
 /// Replaces the mounts of an existing request, and returns those that it has lost.
-pub async fn replace(scope: &Scope, name: &str, mounts: &[Mount]) -> anyhow::Result<Vec<Mount>> {
+///
+/// Unless `deletes_pods` is set, the platform rejects a change for which it would delete a Pod.
+pub async fn replace(scope: &Scope, name: &str, mounts: &[Mount], deletes_pods: bool) -> anyhow::Result<Vec<Mount>> {
     let Some(request) = scope.get::<ClusterRequest>(name).await? else { return Ok(Vec::new()) };
     let current = &request.spec.mounts;
     if current == mounts {
@@ -31,6 +34,9 @@ pub async fn replace(scope: &Scope, name: &str, mounts: &[Mount]) -> anyhow::Res
         patch["spec"]["mounts"] = json!(mounts);
         // Another user or an earlier release may have created the request. Admission checks the verb.
         patch["metadata"]["annotations"] = json!({MAY_USE_LOCAL_NODES: "true"});
+    }
+    if deletes_pods {
+        accept_pod_deletions(&mut patch);
     }
     let field_manager = post_params().field_manager;
     let field_validation = Some(ValidationDirective::Strict);

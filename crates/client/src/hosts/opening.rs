@@ -39,7 +39,7 @@ pub struct Opening {
 }
 
 impl Opening {
-    /// Prints what the hosts would expose, and stores the freedoms to keep. Call it before another person gets access.
+    /// Prints what the hosts would expose, and stores the freedoms to keep. Call it before [`Self::give_access`].
     ///
     /// Unless `stops_pods` is set, the platform rejects that access if the withdrawal would stop a Pod.
     pub async fn announce(
@@ -65,15 +65,39 @@ impl Opening {
             hosts.retain(|host| host.spec.serves_only_owner());
         }
 
+        let opening = Opening { hosts: hosts.iter().map(HostConfig::name_any).collect() };
         for host in &mut hosts {
-            // An earlier command that has failed can have left the annotation.
+            // A command that was killed can have left the annotation.
             let has_accepted = host.annotations().contains_key(STOP_PODS);
             if keep.is_some() || stops_pods != has_accepted {
-                *host = patch(platform, host, &render_patch(host, keep, stops_pods), false).await?;
+                match patch(platform, host, &render_patch(host, keep, stops_pods), false).await {
+                    Ok(patched) => *host = patched,
+                    Err(error) => {
+                        opening.take_back_consent(platform).await;
+                        return Err(error);
+                    }
+                }
             }
             platform.note(&format!("{}\n", exposure(platform, host).await.render()));
         }
-        Ok(Opening { hosts: hosts.iter().map(HostConfig::name_any).collect() })
+        Ok(opening)
+    }
+
+    /// Runs the writes that give the other person access. The consent to stop Pods ends with them, also if they fail,
+    /// so that a later write must list the Pods that it would stop.
+    pub async fn give_access<T>(&self, platform: &PlatformClient, writes: impl Future<Output = T>) -> T {
+        let result = writes.await;
+        self.take_back_consent(platform).await;
+        result
+    }
+
+    async fn take_back_consent(&self, platform: &PlatformClient) {
+        for name in &self.hosts {
+            if let Err(error) = remove_consent(platform, name).await {
+                let cause = errors::describe(&error);
+                platform.note(&format!("warning: remove the annotation {STOP_PODS} from host {name}: {cause}"));
+            }
+        }
     }
 
     /// Waits until the withdrawal has taken effect. The platform holds the access back until then, so a delay only
@@ -90,7 +114,6 @@ impl Opening {
             // The access can also have been for the owner.
             if until(api.clone(), name, OPENING_TIMEOUT, is_open).await.is_err() {
                 platform.note(&format!("Host {name} still serves only the machine's owner."));
-                take_back_consent(platform, name).await;
                 continue;
             }
             match until(api.clone(), name, WITHDRAWAL_TIMEOUT, withdrawal_status).await {
@@ -104,16 +127,13 @@ impl Opening {
     }
 }
 
-/// The consent to stop Pods was for this command. A later write must list the Pods that it would stop.
-async fn take_back_consent(platform: &PlatformClient, name: &str) {
-    let Ok(host) = Api::<HostConfig>::all(platform.client.clone()).get(name).await else { return };
-    if !host.annotations().contains_key(STOP_PODS) {
-        return;
+async fn remove_consent(platform: &PlatformClient, name: &str) -> anyhow::Result<()> {
+    let host = Api::<HostConfig>::all(platform.client.clone()).get_opt(name).await;
+    let host = host.map_err(|error| failed(name, &error))?;
+    if let Some(host) = host.filter(|host| host.annotations().contains_key(STOP_PODS)) {
+        patch(platform, &host, &render_patch(&host, None, false), false).await?;
     }
-
-    if let Err(error) = patch(platform, &host, &render_patch(&host, None, false), false).await {
-        platform.note(&format!("warning: remove the annotation {STOP_PODS}: {}", errors::describe(&error)));
-    }
+    Ok(())
 }
 
 /// Returns the merge patch that records the owner's choices for the withdrawal.

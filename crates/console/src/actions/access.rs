@@ -29,13 +29,20 @@ pub(super) async fn submit(
     target: &OwnAccess,
     terms: AccessTerms,
 ) -> Result<Reply, Problem> {
-    let AccessTerms { role, ttl } = terms;
+    let AccessTerms { role, ttl, allows_root } = terms;
     let name = target.name.as_str();
     let subject = target.subject.as_ref();
-    let (_, previous) =
-        RoleAccess { name, request, role: Some(role), default_role: role, ttl, subject, is_shared_file: false }
-            .submit(scope)
-            .await?;
+    let desired = RoleAccess {
+        name,
+        request,
+        role: Some(role),
+        default_role: role,
+        ttl,
+        subject,
+        is_shared_file: false,
+        allows_root,
+    };
+    let (_, previous) = desired.submit(scope).await?;
     // A shared kubeconfig for access that has ended must not read its successor.
     if let Some(previous) = previous
         && scope.get::<AccessRequest>(name).await?.is_none_or(|current| current.uid() != previous.uid())

@@ -27,6 +27,7 @@ pub struct Form(BTreeMap<String, String>);
 pub(super) struct AccessTerms {
     pub(super) role: Role,
     pub(super) ttl: Option<Ttl>,
+    pub(super) allows_root: bool,
 }
 
 impl Form {
@@ -67,7 +68,8 @@ impl Form {
 
     pub(super) fn access_terms(&self) -> Result<AccessTerms, Problem> {
         let role = Role::from_name(self.get("role")).map_err(|cause| invalid("Role", &cause))?;
-        Ok(AccessTerms { role, ttl: self.parse("ttl", "Duration", parse_ttl)? })
+        let ttl = self.parse("ttl", "Duration", parse_ttl)?;
+        Ok(AccessTerms { role, ttl, allows_root: self.get("allow-root") == "true" })
     }
 
     pub(super) fn credential(&self) -> Credential {

@@ -60,7 +60,7 @@ pub(super) async fn download_decided(
 
 /// Gives a user or a group access under their own names, as `allot share cluster --user` does.
 pub(super) async fn share(scope: &Scope, request: &ClusterRequest, form: &Form) -> Result<Reply, Problem> {
-    let AccessTerms { role, ttl } = form.access_terms()?;
+    let AccessTerms { role, ttl, allows_root } = form.access_terms()?;
     let team = team_list::of_namespace(&scope.platform, &scope.namespace).await;
     let mut subject = form.subject("with", "Colleague")?;
     if let Some(team) = &team {
@@ -77,6 +77,7 @@ pub(super) async fn share(scope: &Scope, request: &ClusterRequest, form: &Form) 
         ttl,
         subject: Some(&subject),
         is_shared_file: false,
+        allows_root,
     };
     let granted = desired.ensure(scope).await.map_err(|failure| failure.error)?;
 

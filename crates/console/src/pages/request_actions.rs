@@ -38,13 +38,13 @@ pub(super) fn share(cx: &Context, key: &ObjectKey, uid: &str, sharing: &Sharing)
     let body = html! {
         p { "Your colleague gets separate access, which you can revoke." }
         (sharing.opening)
-        @if sharing.has_local_nodes {
-            @let risk = "With any role that can create Pods, your colleague is root on the platform's machine.";
-            (ui::notice(Tone::Warning, "This cluster has local nodes", risk))
-        }
         @if sharing.can_be_personal { (recipients(sharing.prefers_personal)) }
         (ui::field("with", "Colleague", name_hint, html! { input id="with" name="with" required spellcheck="false"; }))
         (access::terms("share", "view", access::DEFAULT_TTL))
+        @if sharing.has_local_nodes {
+            @let risk = "This cluster has local nodes, so any role but view makes your colleague root on the platform's machine.";
+            (checkbox("allow-root", "true", false, "Allow root", risk))
+        }
         @if sharing.prefers_personal {
             (command("--user"))
         } @else {
@@ -133,6 +133,7 @@ pub(super) fn upgrade(cx: &Context, key: &ObjectKey, uid: &str) -> Markup {
     let input = html! { input id="version" name="version" required spellcheck="false"; };
     let body = html! {
         (ui::field("version", "Kubernetes version", "At most one minor version later. You cannot undo this.", input))
+        (checkbox("delete-pods", "true", false, "Delete Pods", "If the cluster has nodes, their drain deletes the Pods that have no controller."))
         p.small.muted { "This command lists the objects that the new version would not serve:" }
         (ui::command(cx, &["allot", "upgrade", "cluster", &key.name, "-n", &key.namespace, "--version", "VERSION", "--dry-run"]))
     };

@@ -35,6 +35,7 @@ pub(crate) use configs::ConfigController;
 pub(crate) use connection::probe_cluster;
 pub use external::{Deployments, ExternalProviders, NoopRunner, RunSpec, Runner, StateCallback};
 pub use kubeconfig::untrusted_client;
+pub use nested::nested_admin_client;
 pub use registry::ProviderRegistry;
 pub(crate) use remote_client::{KubeconfigSecret, RemoteClient};
 pub use status::ProviderController;

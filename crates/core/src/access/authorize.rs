@@ -16,6 +16,7 @@ use super::method::{AccessMethod, select_method};
 use super::plan::TargetCluster;
 use super::reserved_rules::{creator_groups, is_open_to};
 use super::role_refs;
+use super::root_shares::{ROOT_SHARE_DENIAL, needs_root_consent};
 use super::sign_ins::{account_users, suspension_time};
 use super::status::is_approved;
 use crate::api_groups::{CRD_RESOURCE, Holdings, WEBHOOK_RESOURCES};
@@ -116,6 +117,10 @@ pub(crate) fn authorize(index: &RequestIndex, request: &AccessRequest, now: Time
     // These checks apply only to new access. Existing access is kept, for example while its Cluster is unhealthy.
     if !is_active {
         check_is_for_this_cluster(index, request, &reference)?;
+        // Admission cannot see this coming if the AccessRequest is older than its cluster.
+        if has_local_nodes(cluster) && needs_root_consent(request) {
+            return Err(Refused::new(AccessReason::NotAllowed, format!("Cluster {key}: {ROOT_SHARE_DENIAL}")));
+        }
         check_usable(&key, cluster)?;
         super::other_people::check_withdrawal(index, request, &key)?;
         if let Some(message) = index.deny_access_by_location(cluster, namespace) {

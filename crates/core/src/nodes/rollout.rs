@@ -198,3 +198,11 @@ pub fn delays_drain(pod: &Value, node: &Node) -> bool {
     let has_ended = matches!(pod.text("status.phase"), "Succeeded" | "Failed");
     !(is_abandoned || has_ended || metadata.list("ownerReferences").iter().any(is_bound))
 }
+
+/// Returns whether a drain deletes this Pod for good, because no controller creates it again.
+pub fn is_lost_in_drain(pod: &Value) -> bool {
+    let is_placed = !pod.text("spec.nodeName").is_empty();
+    let has_ended = matches!(pod.text("status.phase"), "Succeeded" | "Failed") || pod.has("metadata.deletionTimestamp");
+    let has_controller = pod.list("metadata.ownerReferences").iter().any(|owner| owner.flag("controller"));
+    is_placed && !has_ended && !has_controller
+}

@@ -26,6 +26,7 @@ use kube::Api;
 use super::context::{Context, caller, denial_error};
 use super::lookup::{LookupError, failed, with_timeout};
 use super::request_limits::{has_cluster_wide, writes_object};
+use super::{pod_deletions, root_shares};
 
 const CLUSTER_REQUESTS: &str = "clusterrequests";
 
@@ -103,6 +104,13 @@ impl InProcessAdmission for LocalNodeMarks {
         }
         if is_written(MAY_USE_LOCAL_NODES) && annotation(request.object, MAY_USE_LOCAL_NODES).is_some() {
             require_local_nodes(&self.0, request, &format!("metadata.annotations[{MAY_USE_LOCAL_NODES}]")).await?;
+        }
+
+        // Few writes get far in these checks, so their state must not enlarge the future of every write.
+        match request.resource {
+            ACCESS_REQUESTS => Box::pin(root_shares::validate(&self.0, request)).await?,
+            CLUSTER_REQUESTS => Box::pin(pod_deletions::check_mounts(&self.0, request)).await?,
+            _ => {}
         }
         Ok(Vec::new())
     }
@@ -197,7 +205,7 @@ fn nodes_of(object: &Value) -> Option<i64> {
     object.int("spec.nodes")
 }
 
-fn mounts_of(object: &Value) -> Vec<Mount> {
+pub(super) fn mounts_of(object: &Value) -> Vec<Mount> {
     serde_json::from_slice(&object.field("spec.mounts").to_vec()).unwrap_or_default()
 }
 

@@ -18,9 +18,10 @@ use allotment_macros::async_impl;
 
 use super::Context;
 use super::context::{caller, denial_error};
+use super::pod_deletions;
 use super::request_limits::{is_operator, writes_object};
 
-const VERSION: &str = "spec.kubernetes.version";
+pub(super) const VERSION: &str = "spec.kubernetes.version";
 /// The objects that the warnings name. An API server shortens long warnings.
 const MAX_LISTED: usize = 20;
 
@@ -65,9 +66,14 @@ impl Upgrades {
             tenant_of(cluster, request.old.text("metadata.uid"))?;
             Some((cluster.clone(), index.check_tenant_upgrade(cluster, version)))
         });
-        // Without the cache, the scheduler reports a rejection in the status.
-        let Some((cluster, result)) = checked else { return Ok(Vec::new()) };
-        Ok(self.describe(request, &cluster, result.map_err(|error| reject(request, &error))?).await)
+        // Without the cache, the scheduler reports a rejection in the status. Nothing later would spare the Pods.
+        let Some((cluster, result)) = checked else {
+            if let Some(cluster) = pod_deletions::granted_cluster(&self.0, request).await? {
+                pod_deletions::check_upgrade(&self.0, request, &cluster).await?;
+            }
+            return Ok(Vec::new());
+        };
+        self.check_effects(request, &cluster, result.map_err(|error| reject(request, &error))?).await
     }
 
     async fn check_cluster(&self, request: &AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {
@@ -88,12 +94,15 @@ impl Upgrades {
             let package = index.provider(&cluster.spec.cluster_provider_ref.name)?.spec.package.clone();
             Some((package, index.check_upgrade(&cluster, version)))
         });
-        let Some((package, result)) = checked else { return Ok(Vec::new()) };
+        let Some((package, result)) = checked else {
+            pod_deletions::check_upgrade(&self.0, request, &cluster).await?;
+            return Ok(Vec::new());
+        };
         // Those who could always write the field keep whatever has had an effect.
         let is_ignored = ["builtin:local", "builtin:virtual", "builtin:kind"].contains(&package.as_str())
             && request.old.has("status.kubernetes.version");
         match result {
-            Ok(target) => Ok(self.describe(request, &cluster, target).await),
+            Ok(target) => self.check_effects(request, &cluster, target).await,
             Err(UpgradeError::SkipsMinor { .. } | UpgradeError::NoOffer) if !is_strict => Ok(Vec::new()),
             Err(error) if is_strict || is_ignored => Err(reject(request, &error)),
             Err(_) => Ok(Vec::new()),
@@ -104,19 +113,30 @@ impl Upgrades {
         self.0.controllers.with_complete_index()?.try_with_index(read)?
     }
 
+    /// Checks what a permitted upgrade does to the cluster's objects. `target` is unset if the version stays.
+    async fn check_effects(
+        &self,
+        request: &AdmissionRequest<'_>,
+        cluster: &Cluster,
+        target: Option<String>,
+    ) -> Result<Vec<String>, ApiError> {
+        let Some(target) = target else { return Ok(Vec::new()) };
+        pod_deletions::check_upgrade(&self.0, request, cluster).await?;
+        Ok(self.describe(request, cluster, &target).await)
+    }
+
     /// In a dry run, returns a warning for each object that a logical cluster would not accept with the `target` version.
-    async fn describe(&self, request: &AdmissionRequest<'_>, cluster: &Cluster, target: Option<String>) -> Vec<String> {
+    async fn describe(&self, request: &AdmissionRequest<'_>, cluster: &Cluster, target: &str) -> Vec<String> {
         let is_logical = |name: &String| {
             [allotment_api::names::LOCAL_FINALIZER, allotment_api::hosts::FINALIZER].contains(&name.as_str())
         };
-        let Some(target) = target else { return Vec::new() };
         if !request.dry_run || !cluster.metadata.finalizers.iter().flatten().any(is_logical) {
             return Vec::new();
         }
         let served = self.0.logical_clusters.lock().ignore_poison().clone();
         let found = served.and_then(|served| served.find(&ObjectKey::of(&cluster.metadata), &cluster_id(cluster)));
         let unserved = match found {
-            Some((server, tenant)) => server.unserved_after_upgrade(&tenant, &target).await,
+            Some((server, tenant)) => server.unserved_after_upgrade(&tenant, target).await,
             None => None,
         };
         let Some(unserved) = unserved else {

@@ -10,30 +10,28 @@ use allotment_core::metadata::has_finalizer;
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::text::join_truncated;
 use allotment_syncer::{StoppedPod, pods_stopped_by};
-use kube::{Api, ResourceExt as _};
+use kube::{Api, Client, ResourceExt as _};
 
 use super::context::{Context, denial_error};
 use super::local_nodes::may_use_local_nodes;
 use super::lookup::{LookupError, failed, for_each_object, with_timeout};
 
-const MAX_NAMED_PODS: usize = 20;
+pub(crate) const MAX_NAMED_PODS: usize = 20;
 
 /// A change of a host's `spec.owner` that a write makes or causes.
-pub(super) struct Withdrawal<'a> {
-    pub(super) host: &'a str,
-    pub(super) before: &'a OwnerSettings,
-    pub(super) after: &'a OwnerSettings,
+pub(crate) struct Withdrawal<'a> {
+    pub(crate) host: &'a str,
+    pub(crate) before: &'a OwnerSettings,
+    pub(crate) after: &'a OwnerSettings,
     /// The value of the host's annotation [`STOP_PODS`].
-    pub(super) stop_pods: Option<&'a str>,
+    pub(crate) stop_pods: Option<&'a str>,
 }
 
 impl Withdrawal<'_> {
     /// Rejects the write if a Pod would stop, or if the Pods cannot be read.
     pub(super) async fn validate(&self, context: &Context, request: &AdmissionRequest<'_>) -> Result<(), ApiError> {
-        // The other freedoms concern no Pod.
-        let mut withdrawn = vec![Freedom::Mounts, Freedom::Registry];
-        withdrawn.retain(|freedom| self.before.allows(*freedom) && !self.after.allows(*freedom));
-        if withdrawn.is_empty() || self.stop_pods == Some("true") {
+        let withdrawn = self.unaccepted_freedoms();
+        if withdrawn.is_empty() {
             return Ok(());
         }
 
@@ -61,25 +59,35 @@ impl Withdrawal<'_> {
         Err(denial_error(Denial::Invalid(vec![error]), request))
     }
 
+    /// Returns the withdrawn freedoms without which a Pod stops, unless the owner has accepted that.
+    pub(crate) fn unaccepted_freedoms(&self) -> Vec<Freedom> {
+        if self.stop_pods == Some("true") {
+            return Vec::new();
+        }
+
+        // The other freedoms concern no Pod.
+        let mut withdrawn = vec![Freedom::Mounts, Freedom::Registry];
+        withdrawn.retain(|freedom| self.before.allows(*freedom) && !self.after.allows(*freedom));
+        withdrawn
+    }
+
     async fn describe_stopped_pods(&self, context: &Context, withdrawn: &[Freedom]) -> Result<Vec<String>, ApiError> {
+        let client = context.client().ok_or(LookupError::NoClient)?;
+        let clusters = async { self.list_clusters(client).await.map_err(failed("the Clusters of the host")) };
+
         let mut lines = Vec::new();
-        for cluster in with_timeout(self.list_clusters(context)).await? {
+        for cluster in with_timeout(clusters).await? {
             let (store, tenant) = context.objects_of(&cluster)?;
             let pods = pods_stopped_by(store, &tenant, withdrawn).await;
             let pods = pods.map_err(|error| ApiError::unavailable(error.to_string()))?;
-
-            // Users know a cluster by the name of its request.
-            let cluster = cluster.spec.tenants.first().map_or_else(|| cluster.name_any(), |it| it.name.clone());
-            for StoppedPod { name, freedom } in pods {
-                lines.push(format!("{name} in cluster {cluster} ({freedom})"));
-            }
+            lines.extend(pods.iter().map(|pod| describe_stopped_pod(pod, &cluster)));
         }
         Ok(lines)
     }
 
     /// Lists the virtual clusters of the host. The cache could still lack a new one.
-    async fn list_clusters(&self, context: &Context) -> Result<Vec<Cluster>, LookupError> {
-        let api = Api::<Cluster>::all(context.client().ok_or(LookupError::NoClient)?.clone());
+    pub(crate) async fn list_clusters(&self, client: &Client) -> kube::Result<Vec<Cluster>> {
+        let api = Api::<Cluster>::all(client.clone());
 
         let mut clusters = Vec::new();
         let visit = |cluster: Cluster| {
@@ -89,7 +97,13 @@ impl Withdrawal<'_> {
                 clusters.push(cluster);
             }
         };
-        for_each_object(&api, visit).await.map_err(failed("the Clusters of the host"))?;
+        for_each_object(&api, visit).await?;
         Ok(clusters)
     }
+}
+
+pub(crate) fn describe_stopped_pod(pod: &StoppedPod, cluster: &Cluster) -> String {
+    // Users know a cluster by the name of its request.
+    let cluster = cluster.spec.tenants.first().map_or_else(|| cluster.name_any(), |it| it.name.clone());
+    format!("{} in cluster {cluster} ({})", pod.name, pod.freedom)
 }

@@ -64,6 +64,8 @@ fn is_transient(error: &LandscapeError) -> bool {
         | LandscapeError::Manifest { .. }
         | LandscapeError::ForeignCatalog { .. }
         | LandscapeError::Foreign { .. }
+        | LandscapeError::IssuerStopsPods { .. }
+        | LandscapeError::ReadPods(_)
         | LandscapeError::Nobody => false,
     }
 }

@@ -35,6 +35,7 @@ pub(super) async fn ensure(scope: &Scope, request: &ClusterRequest, flags: &Acce
         ttl: flags.ttl,
         subject: own.subject.as_ref(),
         is_shared_file: false,
+        allows_root: false,
     };
     let (granted, mut notes) =
         tokio::join!(desired.ensure_in(scope, &flags.add_namespaces), request_status::notes(&scope.platform, request));

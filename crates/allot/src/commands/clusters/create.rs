@@ -79,6 +79,9 @@ async fn create(target: &Target, arguments: CreateCluster, announce: oneshot::Se
     kubeconfig_output::check_merge(&scope, name, &arguments.destination)?;
 
     let is_submitted = submit(&scope, name, flags, arguments.lifetime, arguments.sleep.settings(), &[]).await?;
+    if !is_submitted {
+        change_mounts(&scope, name, &arguments).await?;
+    }
     let wait = async |scope: &Scope| wait_until_ready(scope, name, is_submitted).await;
     let request = wait_or_offer(&mut scope, name, flags, wait).await?;
     let next_steps = format!(
@@ -212,13 +215,20 @@ pub(super) async fn submit(
         sleep,
         ..spec
     };
-    let is_new = ensure_request(scope, name, &spec, annotations).await?;
-    if !is_new && (flags.mount_flags.no_mounts || !mounts.is_empty()) {
-        for lost in mounts::replace(scope, name, mounts).await? {
-            note(&format!("Removed the mount of {} at {}.", lost.directory, lost.path));
-        }
+    Ok(ensure_request(scope, name, &spec, annotations).await?)
+}
+
+/// Gives an existing cluster the mounts of the flags, if they name any.
+async fn change_mounts(scope: &Scope, name: &str, arguments: &CreateCluster) -> anyhow::Result<()> {
+    let flags = &arguments.flags.mount_flags;
+    if !flags.no_mounts && flags.mounts.is_empty() {
+        return Ok(());
     }
-    Ok(is_new)
+
+    for lost in mounts::replace(scope, name, &flags.mounts, arguments.delete_pods).await? {
+        note(&format!("Removed the mount of {} at {}.", lost.directory, lost.path));
+    }
+    Ok(())
 }
 
 /// Fails if another person's request has the name. A script would otherwise take their cluster for its own, and delete it.

@@ -7,7 +7,6 @@ use std::path::PathBuf;
 
 use allotment_api::names::access_secret;
 use allotment_api::requests::{AccessRequest, ClusterRequest};
-use allotment_api::traits::LOCAL_NODES;
 use allotment_client::access::kubeconfig_file::{self, is_stdout};
 use allotment_client::access::role_access::{RoleAccess, refers_to};
 use allotment_client::access::roles::Role;
@@ -16,18 +15,14 @@ use allotment_client::access::sharing::{
 };
 use allotment_client::access::{credentials, person, revocation};
 use allotment_client::calls::scope::Scope;
-use allotment_client::clusters::request_status;
 use allotment_client::connection::{self, Target};
-use allotment_core::requests::has_local_nodes;
 use allotment_machinery::printable::sanitize;
 use allotment_pki::KubeconfigUser;
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::net;
 use allotment_system::shell::{quote, quote_path};
-use allotment_views::request::granted;
-use anyhow::{Context as _, anyhow, ensure};
+use anyhow::{Context as _, anyhow};
 use k8s_openapi::api::rbac::v1 as rbac;
-use kube::ResourceExt as _;
 
 use crate::cli::ShareCluster;
 use crate::commands::offboarding::{STOPS, section};
@@ -51,9 +46,6 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
             "warning: the Pods of this cluster reach these directories of the platform's machine: {mounts}. To remove \
              them, run `allot create cluster {selector} --no-mounts`."
         ));
-    }
-    if arguments.role.is_some_and(|role| role > Role::View) && !arguments.allow_root {
-        check_gives_no_root(&scope, &request).await?;
     }
     if let Some(subject) = super::share_personal::subject(&scope, &request, &arguments).await {
         return Box::pin(super::share_personal::run(&scope, &request, &subject, &arguments)).await;
@@ -93,10 +85,11 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
         ttl: arguments.ttl,
         subject: None,
         is_shared_file: true,
+        allows_root: arguments.allow_root,
     };
     // The platform grants access to a cluster on an owner's host only after the withdrawal, so nothing else waits.
-    arguments.opening.announce(&scope.platform).await?;
-    let granted = desired.ensure(&scope).await?;
+    let opening = arguments.opening.announce(&scope.platform).await?;
+    let granted = opening.give_access(&scope.platform, desired.ensure(&scope)).await?;
     let (text, validity) = if arguments.static_token {
         let user = KubeconfigUser::Token(credentials::text(granted.secret()?, access_secret::TOKEN)?.into());
         (granted.kubeconfig(&scope, user)?.to_yaml(), "When its token expires, run this command again.")
@@ -124,21 +117,6 @@ pub(crate) async fn run(target: &Target, arguments: ShareCluster) -> Outcome {
     if granted.is_lowered() {
         return report_lowered_role(&scope, &request, person, &revoke_command).await;
     }
-    Ok(())
-}
-
-/// Fails for a cluster with local nodes, where a role that can create Pods gives root on the platform's machine.
-async fn check_gives_no_root(scope: &Scope, request: &ClusterRequest) -> anyhow::Result<()> {
-    // A member may be unable to read the Cluster, and a pending request has none yet.
-    let has_trait = granted(request).is_some_and(|granted| granted.traits.iter().any(|name| name == LOCAL_NODES));
-    let cluster = request_status::cluster(&scope.platform, request).await;
-    let is_marked = cluster.as_ref().is_some_and(has_local_nodes);
-    ensure!(
-        !has_trait && !is_marked && request.spec.nodes.is_none(),
-        "cluster {} has local nodes, so this role would give root on the platform's machine; nothing was shared\n\
-         hint: Pass --role view, or add --allow-root to give root.",
-        request.name_any()
-    );
     Ok(())
 }
 

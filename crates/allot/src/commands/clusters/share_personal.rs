@@ -87,9 +87,10 @@ pub(super) async fn run(
         ttl: arguments.ttl,
         subject: Some(subject),
         is_shared_file: false,
+        allows_root: arguments.allow_root,
     };
-    arguments.opening.announce(&scope.platform).await?;
-    let granted = desired.ensure(scope).await?;
+    let opening = arguments.opening.announce(&scope.platform).await?;
+    let granted = opening.give_access(&scope.platform, desired.ensure(scope)).await?;
 
     note(&format!("Shared cluster {cluster} with {subject} ({}).", granted.describe()));
     if granted.is_lowered() {

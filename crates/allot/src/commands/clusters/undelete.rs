@@ -42,6 +42,7 @@ pub(crate) async fn run(target: &Target, arguments: UndeleteCluster) -> Outcome 
         ttl: None,
         subject: own.subject.as_ref(),
         is_shared_file: false,
+        allows_root: false,
     };
     let granted = access.ensure_in(&scope, &[]).await?;
     let entrance = Entrance::of(&scope, name, &granted).await?;

@@ -11,8 +11,8 @@ use crate::cli::UpgradeCluster;
 use crate::output::{self, note};
 
 pub(crate) async fn upgrade(target: &Target, arguments: UpgradeCluster) -> Outcome {
-    let UpgradeCluster { cluster, version, dry_run } = &arguments;
-    let change = Change::Upgrade(version);
+    let UpgradeCluster { cluster, version, dry_run, delete_pods } = &arguments;
+    let change = Change::Upgrade { version, deletes_pods: *delete_pods };
     if !dry_run {
         return run(target, cluster, change).await;
     }
@@ -23,12 +23,6 @@ pub(crate) async fn upgrade(target: &Target, arguments: UpgradeCluster) -> Outco
     change.submit(&scope, &request, true).await?;
     for finding in dry_run.take_warnings().iter().filter_map(|warning| changes::upgrade_finding(warning)) {
         output::data(finding)?;
-    }
-    if request.spec.nodes.is_some() {
-        note(
-            "warning: the upgrade drains each node. That deletes the Pods that no controller owns, also those of the \
-             clusters that it hosts.",
-        );
     }
     note(&format!("Cluster {name} can run Kubernetes {version}. Nothing was changed."));
     Ok(())

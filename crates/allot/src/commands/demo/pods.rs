@@ -56,6 +56,7 @@ pub(super) async fn run(kubeconfig: &Path, steps: &mut Steps) -> Outcome {
         ttl: None,
         subject: None,
         is_shared_file: false,
+        allows_root: false,
     };
     let kubeconfig = credentials::text(desired.ensure(&scope).await?.secret()?, access_secret::KUBECONFIG)?;
     steps.done("granted access to this virtual cluster, whose Pods run on the host");

@@ -204,7 +204,12 @@ fn request_upgrades_the_control_plane_and_its_node() {
     let create = "create cluster real --nodes 1 --version 1.33 --static --write-kubeconfig -";
     let cluster = Kubectl::connect(&platform.allot(create));
     deploy_web(&platform, &cluster, "real");
-    platform.allot(&format!("upgrade cluster real --version {VERSION} --no-wait"));
+    let upgrade = format!("upgrade cluster real --version {VERSION} --no-wait");
+    cluster.run("run bare --image=web:1 -- sleep 1d");
+    cluster.wait_until("get pod bare -o jsonpath={.spec.nodeName}", "", |node| !node.is_empty());
+    let refusal = platform.try_allot(&upgrade).expect_err("a refusal");
+    assert!(refusal.contains("deletes the Pods default/bare, which"), "{refusal}");
+    platform.allot(&format!("{upgrade} --delete-pods"));
     platform.kill();
     platform.restart();
     platform.allot(&format!("upgrade cluster real --version {VERSION}"));

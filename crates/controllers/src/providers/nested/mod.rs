@@ -202,15 +202,33 @@ impl Provider for Nested {
     }
 
     async fn admin_access(&self, context: &ClusterContext) -> Result<AdminAccess, ProviderError> {
-        let name = SecretKind::Kubeconfig.name(&key_of(context).name);
-        let secret = with_timeout(self.secrets.get_opt(&name)).await?.ok_or_else(|| absent(context))?;
-        let text = records::entry(&secret, "value").ok_or_else(|| records::invalid(&secret, "missing key value"))?;
         let cached = self.connections().get(&context.uid).cloned();
-        let unusable = |fault| ProviderError::Kubeconfig { whose: format!("Secret {PLANES_NAMESPACE}/{name}"), fault };
-        let connection = RemoteClient::new(text, cached).map_err(unusable)?;
+        let connection = connect(&self.secrets, context, cached).await?;
         self.connections().insert(context.uid.clone(), connection.clone());
         Ok(AdminAccess::foreign(connection.client, connection.endpoint))
     }
+}
+
+/// Returns an admin client for a Cluster of this provider. It needs no running provider, so a standby can use it.
+///
+/// # Errors
+/// Fails if the control plane has no usable kubeconfig.
+pub async fn nested_admin_client(platform: &Client, cluster: &Cluster) -> Result<Client, ProviderError> {
+    let secrets = Api::namespaced(platform.clone(), PLANES_NAMESPACE);
+    Ok(connect(&secrets, &ClusterContext::of(cluster, None), None).await?.client)
+}
+
+async fn connect(
+    secrets: &Api<Secret>,
+    context: &ClusterContext,
+    cached: Option<RemoteClient>,
+) -> Result<RemoteClient, ProviderError> {
+    let name = SecretKind::Kubeconfig.name(&key_of(context).name);
+    let secret = with_timeout(secrets.get_opt(&name)).await?.ok_or_else(|| absent(context))?;
+    let text = records::entry(&secret, "value").ok_or_else(|| records::invalid(&secret, "missing key value"))?;
+
+    let unusable = |fault| ProviderError::Kubeconfig { whose: format!("Secret {PLANES_NAMESPACE}/{name}"), fault };
+    RemoteClient::new(text, cached).map_err(unusable)
 }
 
 /// Returns the runtime that a ProviderConfig names, or that its nodes need.

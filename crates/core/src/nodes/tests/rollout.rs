@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::{merge, pool, ready_node};
 use crate::dependents::volumes::removal_problem;
 use crate::nodes::cluster_api::{render_machine_deployment, replaces_machines};
-use crate::nodes::rollout::{Action, ObservedPool, delays_drain};
+use crate::nodes::rollout::{Action, ObservedPool, delays_drain, is_lost_in_drain};
 use crate::nodes::{Machine, Node};
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -139,6 +139,21 @@ fn a_drain_waits_only_for_pods_that_can_leave() {
     let pods = [owned("ReplicaSet"), owned("DaemonSet"), json!({"status": {"phase": "Failed"}}), terminating];
     let check = |is_ready| pods.each_ref().map(|pod| delays_drain(pod, &Node { is_ready, ..Node::default() }));
     assert_eq!((check(true), check(false)), ([true, false, false, true], [true, false, false, false]));
+}
+
+#[test]
+fn a_drain_loses_only_running_pods_without_a_controller() {
+    for (mut pod, expected) in [
+        (json!({"status": {"phase": "Running"}}), true),
+        (json!({"metadata": {"ownerReferences": [{"kind": "ConfigMap"}]}}), true),
+        (json!({"metadata": {"ownerReferences": [{"kind": "ReplicaSet", "controller": true}]}}), false),
+        (json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}), false),
+        (json!({"status": {"phase": "Succeeded"}}), false),
+    ] {
+        assert!(!is_lost_in_drain(&pod), "a Pod without a node stays");
+        pod["spec"] = json!({"nodeName": "a-1"});
+        assert_eq!(is_lost_in_drain(&pod), expected, "{pod}");
+    }
 }
 
 proptest! {
