@@ -6,6 +6,8 @@
 #
 # KEY_FILE encrypts the files, and only a platform without encryption lets you omit it. Create it with
 # `allot store new-key FILE`. Keep it outside DIR, and keep a copy off this machine, because a restore needs it.
+#
+# A file cannot hold loaded images. If the cluster has any, the script exits with 4 unless you set WITHOUT_IMAGES=1.
 set -eu
 
 if [ $# -lt 3 ]; then
@@ -24,7 +26,8 @@ fi
 
 export_snapshot() {
   file=$dir/${namespace}_${cluster}_$(date -u +%Y%m%dT%H%M%SZ).snapshot
-  allot export snapshot "$snapshot" -n "$namespace" "$file" ${KEY_FILE:+--encryption-key-file "$KEY_FILE"} "$@"
+  allot export snapshot "$snapshot" -n "$namespace" "$file" ${KEY_FILE:+--encryption-key-file "$KEY_FILE"} \
+    ${WITHOUT_IMAGES:+--without-images} "$@"
 }
 
 # A missing key or directory must end the script before any Pod stops.
@@ -32,7 +35,12 @@ export_snapshot --dry-run
 
 # --replace takes over the snapshot of a run that has failed.
 allot create snapshot "$snapshot" -n "$namespace" --cluster "$cluster" --with-volumes --replace --timeout 6h
-export_snapshot
+status=0
+export_snapshot || status=$?
+# With the code 4, the file has everything but the loaded images.
+if [ "$status" -ne 0 ] && [ "$status" -ne 4 ]; then
+  exit "$status"
+fi
 # The snapshot's data counts against the team's storage quota.
 allot delete snapshot "$snapshot" -n "$namespace"
 
@@ -42,3 +50,4 @@ while [ "$#" -gt "$keep" ]; do
   rm -- "$1"
   shift
 done
+exit "$status"
