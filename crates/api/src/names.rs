@@ -99,6 +99,8 @@ pub const IDLE_SINCE: &str = "cluster.openmcp.cloud/idle-since";
 pub const DRAINING: &str = "cluster.openmcp.cloud/draining";
 /// Annotation on a dedicated logical Cluster: the UID of the former tenant whose ServiceAccounts have been deleted.
 pub const TENANT_REVOKED: &str = "cluster.openmcp.cloud/tenant-revoked";
+/// Annotation on a logical Cluster: the JSON list of the departed people whom its role bindings may still name.
+pub const DEPARTED_USERS: &str = "cluster.openmcp.cloud/departed-users";
 /// Cluster annotation: `"true"` for a spare Cluster, until it gets its first tenant.
 pub const SPARE: &str = "cluster.openmcp.cloud/spare";
 /// Purpose annotation: `namespace/name` of the next spare Cluster. It is set before the Cluster is created, so a lost

@@ -12,7 +12,8 @@ use std::time::Duration;
 use allotment_api::names::ACCESS_SECRET;
 use allotment_api::reasons::{AccessReason, EventReason};
 use allotment_api::requests::{AccessRequest, Cluster, Leftover};
-use allotment_core::access::people::account_users;
+use allotment_core::access::departures::Unbinding;
+use allotment_core::access::people::{account_users, namespaces_of};
 use allotment_core::access::{
     AccessObserved, AccessPlan, Change, DriftCheck, LeftBehind, ObservedSecret, RemoteObservation, RemoteState,
     TargetCluster, decide_access, is_logical,
@@ -36,8 +37,9 @@ use crate::error::ControllerError;
 use crate::moved::cluster_id;
 use crate::providers::external::objects;
 use crate::providers::{AdminAccess, ProviderError, ProviderRegistry};
+use crate::remote::departures::Unbinder;
 use crate::remote::rbac::{self, MANAGER};
-use crate::remote::{PrefixPolicies, authorizer, released};
+use crate::remote::{PrefixPolicies, authorizer};
 use crate::requests::cache::{AccessSecret, RequestsCache, State};
 
 /// Maximum steps per reconcile before yielding to other keys. Granting and revoking need six each.
@@ -312,6 +314,21 @@ impl AccessController {
         Ok(Observation::NotRead)
     }
 
+    /// Takes users out of the bindings of the request's tenant, or leaves that to the cleanup controller.
+    async fn unbind(
+        &self,
+        request: &AccessRequest,
+        target: &TargetCluster,
+        users: &[String],
+    ) -> Result<(), ReconcileError> {
+        let Some(cluster) = self.cluster(target) else { return Ok(()) };
+        let namespace = namespaces_of(request).last().unwrap_or_default();
+        let due = users.iter().flat_map(|user| Unbinding::for_departure(&cluster, namespace, user)).collect();
+
+        let unbinder = Unbinder { cache: &self.cache, providers: &self.providers, executor: &self.executor };
+        unbinder.apply_or_record(&cluster, &due).await.map(drop)
+    }
+
     /// Reports objects that could not be removed, in an Event and in the Cluster's status.
     async fn report_leftovers(&self, request: &AccessRequest, left: &LeftBehind) -> Result<(), ReconcileError> {
         emit_warning(&self.client, &self.env, request, EventReason::LeftBehind, &left.to_string()).await?;
@@ -442,10 +459,7 @@ impl AccessController {
                     return Ok(Next::Change);
                 }
                 AccessPlan::Unbind { cluster, users, write } => {
-                    if let Some(admin) = self.admin(&cluster).await? {
-                        let unbinding = tokio::time::timeout(CLUSTER_TIMEOUT, released::unbind(&admin.client, &users));
-                        unbinding.await.map_err(ReconcileError::other)??;
-                    }
+                    self.unbind(&request, &cluster, &users).await?;
                     self.executor.apply(&write).await?;
                 }
                 AccessPlan::Forget(write) => {

@@ -2,9 +2,10 @@
 //! deletes released data on request, ends the quarantine of unused prefixes, and keeps the name prefix policy in place.
 
 mod api_groups;
+mod departures;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, Once};
 use std::time::Duration;
 
 use allotment_api::names::CLUSTER_FINALIZER;
@@ -59,12 +60,16 @@ pub(crate) struct CleanupController {
     /// Start time of this controller. Older Clusters may hold leftovers that no status lists.
     started: Timestamp,
     history: Mutex<History>,
+    /// Makes the index queue departures, once.
+    tracking: Once,
 }
 
 /// Completed sweeps and scans, by Cluster UID.
 #[derive(Default)]
 struct History {
     swept: BTreeSet<String>,
+    /// The Clusters whose bindings name nobody who had departed before the start.
+    caught_up: BTreeSet<String>,
     /// The time at which each former tenant's revocation completed, by request UID. A restart repeats it, because a
     /// tenant could forge a record in its own namespace.
     revoked: BTreeMap<String, BTreeMap<String, Timestamp>>,
@@ -74,6 +79,12 @@ struct History {
     deleted: BTreeMap<String, BTreeSet<String>>,
     /// The inputs of the last review of API groups, and the time of the next.
     reviews: BTreeMap<String, (api_groups::Inputs, Timestamp)>,
+}
+
+impl History {
+    fn awaits_catch_up(&self, uid: &str) -> bool {
+        self.swept.contains(uid) && !self.caught_up.contains(uid)
+    }
 }
 
 /// Marks AccessRequests for a drift check when it is dropped, which includes a sweep that fails or times out.
@@ -121,6 +132,7 @@ impl CleanupController {
             env,
             started,
             history: Mutex::default(),
+            tracking: Once::new(),
         }
     }
 
@@ -131,6 +143,7 @@ impl CleanupController {
     fn forget(&self, uid: &str) {
         let mut history = self.history();
         history.swept.remove(uid);
+        history.caught_up.remove(uid);
         history.revoked.remove(uid);
         history.scans.remove(uid);
         history.deleted.remove(uid);
@@ -370,6 +383,16 @@ impl Reconcile for CleanupController {
     }
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
+        // A failure of one part must not keep the other from running.
+        let cleaned = self.clean_contents(key).await;
+        let unbound = self.unbind_departed(key).await;
+        Ok(earliest(cleaned?, unbound?))
+    }
+}
+
+impl CleanupController {
+    /// Runs the work that needs a provisioned Cluster.
+    async fn clean_contents(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
         let Some(cluster) = self.cache.read().clusters.get(key).cloned() else { return Ok(Next::Change) };
         let uid = cluster.uid().unwrap_or_default();
         if !cluster.finalizers().iter().any(|finalizer| finalizer == CLUSTER_FINALIZER) {

@@ -1,6 +1,7 @@
 //! Operations on target clusters, shared by the access controller, the Cluster controllers and the providers.
 
 pub(crate) mod authorizer;
+pub(crate) mod departures;
 pub(crate) mod flow_control;
 pub(crate) mod owned_crds;
 pub(crate) mod owned_webhooks;

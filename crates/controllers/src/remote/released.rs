@@ -1,6 +1,9 @@
 //! Revokes the ServiceAccounts of former tenants, and the bindings of former members, in a target cluster.
 
-use allotment_core::access::released::{Revocation, decide_unbinding};
+use std::collections::BTreeSet;
+
+use allotment_core::access::departures::{Unbinding, decide_unbinding};
+use allotment_core::access::released::Revocation;
 use allotment_framework::{is_conflict, is_not_found};
 use k8s_openapi::api::core::v1::ServiceAccount;
 use k8s_openapi::api::rbac::v1::{ClusterRoleBinding, RoleBinding};
@@ -29,10 +32,10 @@ async fn read_bindings(cluster: &Client) -> Result<Vec<Value>, kube::Error> {
 }
 
 /// Removes users from all role bindings. The caller must limit its time, because others can keep adding them.
-pub(crate) async fn unbind(cluster: &Client, users: &[String]) -> Result<(), kube::Error> {
+pub(super) async fn unbind(cluster: &Client, due: &BTreeSet<Unbinding>) -> Result<(), kube::Error> {
     loop {
         let bindings = read_bindings(cluster).await?;
-        let Some(plan) = decide_unbinding(users, &bindings) else { return Ok(()) };
+        let Some(plan) = decide_unbinding(due, &bindings) else { return Ok(()) };
         apply(cluster, &plan).await?;
     }
 }

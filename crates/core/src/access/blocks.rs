@@ -56,6 +56,11 @@ impl UserBlocks {
         blocks.any(|block| may_be_in_group(block, group))
     }
 
+    /// Returns the users whom the blocks in a namespace name.
+    pub(crate) fn users_in<'a>(&'a self, namespace: &'a str) -> impl Iterator<Item = &'a str> {
+        self.in_namespace(namespace).map(|block| block.user.as_str())
+    }
+
     /// Returns the block with this key.
     pub(crate) fn get(&self, key: &ObjectKey) -> Option<&UserBlockSpec> {
         self.by_key.get(key)

@@ -95,7 +95,7 @@ fn decide_refusal(index: &RequestIndex, observed: &AccessObserved<'_>, refused: 
     match plan {
         // A write that fails must not keep the credentials alive, so they end first.
         AccessPlan::Observe { .. } | AccessPlan::Change { .. } | AccessPlan::DeleteSecret { .. } => plan,
-        _ if final_at <= observed.now => holders::finish_departure(index, observed),
+        _ if final_at <= observed.now => holders::finish_departure(index, observed.request),
         AccessPlan::Done { again: None } => AccessPlan::Done { again: Some(final_at) },
         _ => plan,
     }

@@ -12,11 +12,11 @@ use allotment_api::tenancy::names::{CREATOR, team_of_invited};
 use allotment_api::tenancy::{InvitationState, Role};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
+use super::AccessPlan;
 use super::authorize::{Refused, annotation};
 use super::blocks::describe_block;
 use super::decide::active_cluster;
 use super::sign_ins::SignIns;
-use super::{AccessObserved, AccessPlan, RemoteObservation};
 use crate::metadata::{self, annotate};
 use crate::requests::RequestIndex;
 use crate::tenancy::Team;
@@ -166,20 +166,13 @@ pub(super) fn final_departure_time(index: &RequestIndex, request: &AccessRequest
 }
 
 /// Records that the holder has left, so that an unblock or a new member with their name does not get the access.
-pub(super) fn finish_departure(index: &RequestIndex, observed: &AccessObserved<'_>) -> AccessPlan {
-    let request = observed.request;
+pub(super) fn finish_departure(index: &RequestIndex, request: &AccessRequest) -> AccessPlan {
     let mark = BTreeMap::from([(names::HOLDER_LEFT, Some("true".to_owned()))]);
     let write = annotate(Kind::AccessRequest, &request.metadata, &mark);
-
-    if !matches!(observed.inside, RemoteObservation::Read(_)) {
-        return AccessPlan::Record(write);
-    }
     unbind_and_record(request, departed_people(index, request), write)
 }
 
 /// Plans the removal of departed people from the cluster's role bindings, and then the write that makes that final.
-///
-/// A personal token has the person's name, so the bindings of that name would apply to its next bearer.
 pub(super) fn unbind_and_record(request: &AccessRequest, users: Vec<String>, write: Write) -> AccessPlan {
     match active_cluster(request) {
         Some(cluster) if !users.is_empty() => AccessPlan::Unbind { cluster, users, write },

@@ -278,7 +278,7 @@ pub enum AccessPlan {
         /// The write that clears the AccessRequest's target annotations.
         write: Write,
     },
-    /// Remove users from the cluster's role bindings, and then apply the write.
+    /// Remove users from the cluster's role bindings, or else record them in the Cluster. Then apply the write.
     Unbind {
         /// The Cluster.
         cluster: TargetCluster,

@@ -41,21 +41,6 @@ pub fn released_prefixes(cluster: &Cluster) -> BTreeSet<String> {
     &quarantined(cluster) & &enforced_prefixes(cluster)
 }
 
-/// Plans the removal of users from role bindings, or returns `None` if none names them.
-pub fn decide_unbinding<'a>(users: &[String], bindings: &'a [Value]) -> Option<Revocation<'a>> {
-    let is_user =
-        |subject: &&Value| subject.text("kind") == "User" && users.iter().any(|user| user == subject.text("name"));
-
-    let mut plan = Revocation::default();
-    for binding in bindings {
-        let (removed, remaining): (Vec<_>, Vec<_>) = binding.list("subjects").iter().partition(is_user);
-        if !removed.is_empty() {
-            plan.bindings.push((binding, remaining));
-        }
-    }
-    (!plan.bindings.is_empty()).then_some(plan)
-}
-
 /// Plans the revocation for `prefixes`, or returns `None` if it is complete.
 ///
 /// `pending` is the subset whose revocation has not completed before. Their `default` accounts are deleted last, when

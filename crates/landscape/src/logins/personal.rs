@@ -24,6 +24,8 @@ use crate::admission::lookup::{Permission, is_allowed};
 const MAX_LISTED: usize = 1000;
 /// A cluster gives permissions to users with these names, so its tokens must not have them.
 const RESERVED_PREFIXES: [&str; 2] = ["system:", "kubeadm:"];
+const STILL_BOUND: &str = "the cluster may still have role bindings from before your access ended, which the platform \
+                           is removing; retry, or ask an administrator to run `allot doctor`";
 
 impl Logins {
     /// Asks the platform API who the caller is.
@@ -105,6 +107,9 @@ impl Logins {
         let now = self.env.now();
         let (grant, id) = self.with_index(|index| {
             let grant = personal_grant(index, &access, &subject, now).map_err(|cause| denied(&cause))?;
+            if index.awaits_unbinding(&grant.cluster.key, &user.name) {
+                return Err(ApiError::unavailable(STILL_BOUND));
+            }
             let id = index.cluster(&grant.cluster.key).map(cluster_id);
             Ok::<_, ApiError>((grant, id))
         })??;

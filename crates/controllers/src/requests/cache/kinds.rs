@@ -288,6 +288,10 @@ impl Cached<State> for UserBlock {
     fn index(state: &mut State, change: &Change<Self>) {
         state.index.set_block(&change.key, change.after.as_ref().map(|block| &block.spec));
     }
+
+    fn enqueue(state: &State, queues: &Queues, _change: &Change<Self>) {
+        state.enqueue_departures(queues);
+    }
 }
 
 impl Cached<State> for AccessRequest {

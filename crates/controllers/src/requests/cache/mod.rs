@@ -139,6 +139,11 @@ impl State {
         State { index: snapshot.with_shoot_names(shoot_name_of).with_uid_hash(uid_hash), ..State::default() }
     }
 
+    /// Enqueues the Clusters whose role bindings must lose a name.
+    fn enqueue_departures(&self, queues: &Queues) {
+        self.index.clusters_with_departures().for_each(|key| queues.cleanup.add(key.clone()));
+    }
+
     /// Returns the heartbeat Lease of an external provider.
     pub(crate) fn lease_of(&self, provider: &str) -> Option<Arc<Lease>> {
         self.heartbeats.get(&ObjectKey::new(SYSTEM_NAMESPACE, provider_object(provider))).cloned()

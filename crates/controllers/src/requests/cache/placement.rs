@@ -158,6 +158,7 @@ impl Cached<State> for Project {
     }
 
     fn enqueue(state: &State, queues: &Queues, _change: &Change<Self>) {
+        state.enqueue_departures(queues);
         state.enqueue_owner_only_hosts(queues);
     }
 }

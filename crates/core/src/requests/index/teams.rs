@@ -12,6 +12,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::RequestIndex;
 use crate::access::blocks::UserBlocks;
+use crate::access::departures::ended_logins;
+use crate::access::is_logical;
 use crate::access::people::namespaces_of;
 use crate::metadata::has_finalizer;
 use crate::tenancy::{KnownPeople, Team, TeamKey};
@@ -57,6 +59,12 @@ impl RequestIndex {
                 Some(&key.namespace) == namespace.as_ref() || team_of_invited(&subject.name) == Some(name)
             };
             self.dirty.access.extend(self.teams.holders.iter().filter(is_affected).map(|(key, _)| key.clone()));
+        }
+        if let Some(new) = &new {
+            let known = old.as_ref().map(|old| ended_logins(&old.project)).unwrap_or_default();
+            for user in ended_logins(&new.project).difference(&known) {
+                self.queue_departure(&new.project.namespace_name(), user);
+            }
         }
         self.teams.by_name.extend(new.map(|entry| (name.to_owned(), entry)));
     }
@@ -108,6 +116,10 @@ impl RequestIndex {
         if !self.teams.blocks.set(key, block) {
             return;
         }
+        if let Some(block) = block {
+            self.queue_departure(&key.namespace, &block.user);
+        }
+
         let applies_to = |access: &AccessRequest| {
             key.namespace == SYSTEM_NAMESPACE || namespaces_of(access).any(|namespace| namespace == key.namespace)
         };
@@ -156,6 +168,12 @@ impl RequestIndex {
     /// Returns those that name their holder in `spec.subject`.
     pub fn personal_access(&self) -> impl Iterator<Item = (&Arc<AccessRequest>, &AccessSubject)> {
         self.held_access().filter(|(access, _)| access.spec.subject.is_some())
+    }
+
+    /// Returns the Clusters that can have personal access.
+    pub(crate) fn logical_clusters(&self) -> impl Iterator<Item = (&ObjectKey, &Cluster)> {
+        let keys = self.cluster_keys.by_provider.values().flatten();
+        keys.filter_map(|key| Some((key, self.cluster(key).filter(|cluster| is_logical(cluster))?)))
     }
 
     /// Returns the virtual Clusters, each with the namespace whose request has it, or had it last.

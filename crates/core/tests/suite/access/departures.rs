@@ -1,9 +1,10 @@
-//! Tests for the role bindings of people who have used a cluster only through a group's access.
+//! Tests for the role bindings of people who have left.
 
 use std::sync::Arc;
 
 use allotment_api::names::{CREATED_BY, LOCAL_FINALIZER, SIGN_INS, UNDELETED_BY};
 use allotment_api::requests::UserBlockSpec;
+use allotment_core::access::departures::record_departures;
 use allotment_core::write::ObjectKey;
 use serde_json::{Value, json};
 
@@ -70,6 +71,41 @@ fn removal_of_the_group_unbinds_its_people_unless_they_have_other_access() {
     fixture.expect("team", "staff", ("Denied", "NotAllowed"));
 
     assert_eq!(unbindings(&fixture), ["bob"]);
+}
+
+#[test]
+fn departure_from_an_unreachable_cluster_is_not_dropped() {
+    let mut fixture = shared_with_group();
+    fixture.unreachable.extend(fixture.remote.keys().cloned());
+
+    set_members(&mut fixture, json!([]));
+    fixture.expect("team", "staff", ("Denied", "NotAllowed"));
+
+    assert_eq!(unbindings(&fixture), ["ann bob"]);
+}
+
+#[test]
+fn returned_user_waits_until_the_cluster_has_lost_their_name() {
+    let mut fixture = shared_with_group();
+    let index = &mut fixture.scheduler.index;
+    index.track_departures();
+    let block = ObjectKey::new("team", "block");
+    index.set_block(&block, Some(&UserBlockSpec::new("eve", Vec::new())));
+    index.set_block(&block, None);
+
+    let key = index.clusters_with_departures().next().expect("the team's cluster").clone();
+    assert!(index.awaits_unbinding(&key, "eve") && !index.awaits_unbinding(&key, "ann"));
+
+    // The record of an unreachable cluster takes the place of the queue, until the controller empties it.
+    let queued = index.queued_departures(&key);
+    index.settle_departures(&key, &queued);
+    for (remaining, waits) in [(queued, true), (Default::default(), false)] {
+        let cluster = fixture.scheduler.index.cluster(&key).expect("the Cluster");
+        let write = record_departures(cluster, &remaining).expect("a change");
+        fixture.store.apply(&write).expect("no concurrent writes");
+        fixture.expect("team", "staff", GRANTED);
+        assert_eq!(fixture.scheduler.index.awaits_unbinding(&key, "eve"), waits);
+    }
 }
 
 #[test]
