@@ -16,7 +16,8 @@ use crate::{CONTROL_CHARACTERS, Caller};
 const MAX_NAMESPACE_LENGTH: usize = 63;
 const RBAC_GROUP: &str = "rbac.authorization.k8s.io";
 /// Annotations that change along with the spec.
-const DERIVED_ANNOTATIONS: [&str; 4] = [
+const DERIVED_ANNOTATIONS: [&str; 5] = [
+    names::FORMER_ADMINS,
     names::PROJECT_UIDS,
     names::MANUAL_TOLERATIONS,
     ADMISSION_SIGNATURE,

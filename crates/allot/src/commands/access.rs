@@ -106,11 +106,7 @@ pub(super) async fn delete(platform: PlatformClient, namespace: Option<&str>, na
 
     let mut outcome = Ok(());
     for (name, access) in names.iter().zip(&revoked) {
-        let Some(target) = &access.spec.request_ref else { continue };
-        let scope = scope.with_namespace(target.namespace.as_deref().unwrap_or(namespace));
-        let Ok(Some(request)) = scope.get::<ClusterRequest>(&target.name).await else { continue };
-
-        let remaining = sharing::remaining_access(&scope, &request, access).await;
+        let remaining = sharing::remaining_in_target(&scope, access).await;
         outcome = outcome.and(report_remaining(&format!("a user of access {name}"), &remaining));
     }
     outcome

@@ -16,6 +16,8 @@ pub const PROJECT_UIDS: &str = "projectgroup.gardener.cloud/project-uids";
 pub const LOCKED: &str = "allotment.dev/locked";
 /// Gardener's Namespace annotation: whether the namespace outlives its Project or ProjectGroup.
 pub const KEEP_NAMESPACE: &str = "namespace.gardener.cloud/keep-after-project-deletion";
+/// Project annotation that `allot` sets: the JSON record of the members who were admins, and until when.
+pub const FORMER_ADMINS: &str = "allotment.dev/former-admins";
 /// Annotation that admission sets on a Project or ProjectGroup whose namespace existed before it.
 pub const ADOPTED_NAMESPACE: &str = "allotment.dev/adopted-namespace";
 /// Project annotation in which admission records, as JSON, the tolerations with the [`TAINT_PREFIX`] that users wrote.

@@ -136,7 +136,7 @@ fn arrival_in(cluster: &Cluster, namespace: &str, name: &str) -> Arrival {
 }
 
 /// Returns the Cluster that has the identity, or else the one that the request refers to.
-async fn find_cluster(scope: &Scope, access: &AccessRequest) -> Option<ObjectKey> {
+pub(super) async fn find_cluster(scope: &Scope, access: &AccessRequest) -> Option<ObjectKey> {
     if let Some(recorded) = access.annotations().get(LIVE_IN_NAME) {
         return ObjectKey::parse(recorded);
     }

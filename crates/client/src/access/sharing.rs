@@ -1,7 +1,7 @@
 //! Manages the ServiceAccount through which a shared kubeconfig renews its token.
 
 use allotment_api::names::{GROUP, access_secret};
-use allotment_api::requests::{AccessRequest, ClusterRequest};
+use allotment_api::requests::{AccessRequest, Cluster, ClusterRequest};
 use allotment_api::traits::VIRTUAL;
 use allotment_machinery::yaml;
 use allotment_pki::KubeconfigUser;
@@ -34,7 +34,7 @@ pub const REMAINING_IN_PODS: [&str; 2] = [
 ];
 
 /// The things that can outlast revoked access. Each line says how to end one.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Remaining {
     /// The access that the cluster cannot end.
     pub working: Vec<&'static str>,
@@ -53,10 +53,7 @@ impl ClusterType {
     /// Reads the Cluster. For a user who cannot, uses the granted traits and the address of the user's own access.
     pub async fn of(scope: &Scope, request: &ClusterRequest) -> Self {
         if let Some(cluster) = request_status::cluster(&scope.platform, request).await {
-            return ClusterType {
-                is_logical: request_status::is_logical(&cluster),
-                may_be_virtual: request_status::is_virtual(&cluster),
-            };
+            return Self::of_cluster(&cluster);
         }
         let traits = granted(request).cloned().unwrap_or_default().traits;
         let has = |name: &str| traits.iter().any(|granted| granted == name);
@@ -66,6 +63,13 @@ impl ClusterType {
             && (crate::login::Login::of(&scope.platform).is_some()
                 || address(scope, request).await.is_some_and(|url| url.contains("/clusters/")));
         ClusterType { is_logical, may_be_virtual: traits.is_empty() || has(VIRTUAL) }
+    }
+
+    fn of_cluster(cluster: &Cluster) -> Self {
+        ClusterType {
+            is_logical: request_status::is_logical(cluster),
+            may_be_virtual: request_status::is_virtual(cluster),
+        }
     }
 }
 
@@ -102,16 +106,43 @@ pub fn remaining_access<'a>(
 ) -> LocalBoxFuture<'a, Remaining> {
     Box::pin(async move {
         let prefix = scope.grant(request).await.map(|grant| grant.spec.prefix).unwrap_or_default();
-        // Changed access may have had a higher role before.
-        let is_unchanged = access.metadata.generation == Some(1);
-        let role = is_unchanged.then(|| roles::name_of_access(access, &prefix));
-        let ClusterType { is_logical, may_be_virtual } = ClusterType::of(scope, request).await;
-        let mut remaining = describe_remaining(is_logical, role, prefix.is_empty());
-        if role != Some("view") && may_be_virtual {
-            remaining.for_review.extend(REMAINING_IN_PODS);
-        }
-        remaining
+        remaining_in(ClusterType::of(scope, request).await, access, &prefix)
     })
+}
+
+/// Like [`remaining_access`], for any target. It assumes the worst of a cluster that the user cannot read.
+pub async fn remaining_in_target(scope: &Scope, access: &AccessRequest) -> Remaining {
+    if let Some(target) = &access.spec.request_ref {
+        let scope = scope.with_namespace(target.namespace.as_deref().unwrap_or(&scope.namespace));
+        if let Ok(Some(request)) = scope.get::<ClusterRequest>(&target.name).await {
+            return remaining_access(&scope, &request, access).await;
+        }
+    }
+
+    let Some(key) = revocation::find_cluster(scope, access).await else { return Remaining::default() };
+    let cluster = match scope.with_namespace(&key.namespace).get::<Cluster>(&key.name).await {
+        Ok(Some(cluster)) => ClusterType::of_cluster(&cluster),
+        // Only logical clusters have personal access.
+        Err(_) if revocation::is_live(access) => {
+            ClusterType { is_logical: access.spec.subject.is_some(), may_be_virtual: true }
+        }
+        // The cluster is gone, or the request had no identity there.
+        Ok(None) | Err(_) => return Remaining::default(),
+    };
+    remaining_in(cluster, access, "")
+}
+
+/// `prefix` is empty for access that no prefix is known to confine.
+fn remaining_in(cluster: ClusterType, access: &AccessRequest, prefix: &str) -> Remaining {
+    // Changed access may have had a higher role before.
+    let is_unchanged = access.metadata.generation == Some(1);
+    let role = is_unchanged.then(|| roles::name_of_access(access, prefix));
+
+    let mut remaining = describe_remaining(cluster.is_logical, role, prefix.is_empty());
+    if role != Some("view") && cluster.may_be_virtual {
+        remaining.for_review.extend(REMAINING_IN_PODS);
+    }
+    remaining
 }
 
 fn describe_remaining(is_logical: bool, role: Option<&str>, is_dedicated: bool) -> Remaining {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use allotment_api::requests::{AccessSubject, SubjectKind};
-use allotment_api::tenancy::names::INVITED_PREFIX;
+use allotment_api::tenancy::names::{FORMER_ADMINS, INVITED_PREFIX};
 use allotment_api::tenancy::{Invitation, Member, Project, ProjectSpec, Role, Subject, TeamQuota};
 use allotment_pki::login::{digest, new_secret};
 use allotment_system::exit::Failure;
@@ -21,8 +21,8 @@ use crate::calls::scope::post_params;
 use crate::calls::wait::{self, Deadline, WaitStatus};
 use crate::connection::PlatformClient;
 use crate::login::Login;
-use crate::teams::blocks;
 use crate::teams::team_list::namespace_of;
+use crate::teams::{blocks, former_admins};
 
 /// The role of a new member, unless the caller names one.
 pub const DEFAULT_ROLE: &str = "admin";
@@ -222,8 +222,7 @@ impl Team<'_> {
     ) -> anyhow::Result<Project> {
         for _ in 0..MAX_ATTEMPTS {
             let project = self.get().await?;
-            let patch =
-                json!({"metadata": {"resourceVersion": project.resource_version()}, "spec": change(&project.spec)?});
+            let patch = render_patch(&project, &change(&project.spec)?)?;
             match self.api().patch(self.name, params, &Patch::Merge(&patch)).await {
                 Err(kube::Error::Api(status)) if status.code == 409 => {}
                 Err(kube::Error::Api(status))
@@ -275,6 +274,24 @@ impl Team<'_> {
     fn error(&self, error: &kube::Error) -> anyhow::Error {
         errors::about(&format!("team {}", self.name), error)
     }
+}
+
+/// Returns the conditional merge patch for a change of the spec. One write changes a role and records the demotion.
+fn render_patch(project: &Project, change: &Value) -> anyhow::Result<Value> {
+    let mut patch = json!({"metadata": {"resourceVersion": project.resource_version()}, "spec": change});
+    let Some(members) = change.get("members") else { return Ok(patch) };
+
+    let mut after = project.clone();
+    after.spec.members = serde_json::from_value(members.clone())?;
+    if let Some(owner) = change.get("owner") {
+        after.spec.owner = serde_json::from_value(owner.clone())?;
+    }
+
+    let record = former_admins::render(project, &after, Timestamp::now());
+    if record.as_ref() != project.annotations().get(FORMER_ADMINS) {
+        patch["metadata"]["annotations"] = json!({FORMER_ADMINS: record});
+    }
+    Ok(patch)
 }
 
 /// Completes a name for a command that gives access, such as `jane` to `invited:shop:jane`. Any other name must be exact,

@@ -1,6 +1,7 @@
 //! Manages teams and their people.
 
 pub mod blocks;
+mod former_admins;
 pub mod members;
 pub mod offboarding;
 mod role_change;

@@ -1,6 +1,6 @@
 //! What a removed member has set up for others, and the commands that replace it.
 
-use allotment_api::requests::{AccessPolicy, AccessRequest};
+use allotment_api::requests::{AccessPolicy, AccessRequest, ClusterRequest};
 use allotment_api::tenancy::names::ADMIN_ROLE;
 use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
 use kube::Api;
@@ -243,10 +243,13 @@ async fn check_demotion_and_repeated_removal(fixture: &Fixture, jane: &Person<'_
     let readable = "allot access own.ci -n garden-shop --replace   # a token for cluster own that they could read\n";
 
     // A creator keeps the access to their own clusters.
-    assert_eq!(fixture.remove_partly("team add shop --user jane --role creator", "has a lower role"), readable);
+    for _ in 0..2 {
+        assert_eq!(fixture.remove_partly("team add shop --user jane --role creator", "has a lower role"), readable);
+    }
     assert_eq!(read(&of_jane).await, 200);
     let webhook = "ValidatingWebhookConfiguration theirs in cluster garden-shop/own";
-    fixture.operate("team add shop --user jane --role viewer", &format!("{webhook}\nChanged the role"));
+    fixture.remove_partly("team add shop --user jane --role viewer", &format!("{webhook}\nChanged the role"));
+    fixture.operate("team remove shop --user jane --dry-run", readable);
 
     fixture.operate("team add shop --user jane --role admin", "Changed the role");
     for _ in 0..2 {
@@ -260,6 +263,7 @@ async fn removal_is_partial_while_an_unseen_credential_may_give_access() {
     let fixture = Fixture::new().await;
     fixture.member("fay", "--team shop");
     let manager = fixture.member("hr", "--team shop --role uam");
+    manager.removes_partly("team add shop --user fay --role viewer", "you cannot read the credentials");
     manager.removes_partly("team remove shop --user fay", "you cannot read the credentials");
 
     fixture.operate("team add shop --group developers", "Added");
@@ -296,6 +300,8 @@ async fn commands_fail_until_a_revocation_has_reached_the_cluster() {
     let of_bob = client_from(&jane.can(share, "")).await;
     jane.can("share cluster dev --with eve --static --write-kubeconfig -", "");
 
+    check_deletion_of_access_by_cluster_ref(&fixture).await;
+
     target.kill_apiserver();
     jane.cannot("share cluster dev --with bob --role view --static --timeout 3s", "still has the role edit");
     // A tenant cannot read the shared Cluster, and the operator can.
@@ -313,4 +319,17 @@ async fn commands_fail_until_a_revocation_has_reached_the_cluster() {
     fixture.operate_until("team remove shop --user jane", 0, "Removed").await;
     wait_for_rejection(&of_jane).await;
     wait_for_rejection(&of_bob).await;
+}
+
+/// The only Cluster is a kube-apiserver, which cannot end open watches.
+async fn check_deletion_of_access_by_cluster_ref(fixture: &Fixture) {
+    let operator = client(&fixture.env.kubeconfig()).await;
+    let request = Api::<ClusterRequest>::default_namespaced(operator.clone()).get("first").await.expect("the request");
+    let cluster = request.status.and_then(|status| status.cluster_ref).expect("a Cluster");
+    let namespace = cluster.namespace.expect("a namespace");
+
+    let access =
+        json!({"metadata": {"name": "direct"}, "spec": {"clusterRef": {"name": cluster.name}, "permissions": []}});
+    create(&Api::<AccessRequest>::namespaced(operator, &namespace), access).await;
+    fixture.remove_partly(&format!("delete access direct -n {namespace}"), "Open watches");
 }

@@ -1,5 +1,6 @@
 //! Plans and confirms the end of the access that needed a member's earlier role.
 
+use std::cmp::Ordering;
 use std::time::Duration;
 
 use allotment_api::names::CREATED_BY;
@@ -15,6 +16,7 @@ use super::holdings::{Access, Holdings};
 use super::leftovers::{self, Fate};
 use super::{Ending, Plan, bindings};
 use crate::calls::scope::Scope;
+use crate::teams::former_admins;
 use crate::teams::members::{Team, find_grantee, is_admin, roles_of};
 
 /// The effects of a lower role. [`Team::add`] makes the change itself.
@@ -29,13 +31,17 @@ impl Demotion {
         let before = team.get().await?;
         let Some(subject) = find_grantee(&before, subject) else { return Ok(None) };
         let after = team.preview_role(&subject, role).await?;
-        let is_lowered = level_in(&after, &subject) < level_in(&before, &subject);
+        let lists_leftovers = match level_in(&after, &subject).cmp(&level_in(&before, &subject)) {
+            Ordering::Less => true,
+            Ordering::Equal => former_admins::find(&before, &subject).is_some(),
+            Ordering::Greater => false,
+        };
 
         let holdings = Holdings::of_team(team.platform, before).await?;
         let mut demotion = Demotion(Plan::empty(team.platform, subject).await);
         // Without a lower role, these are the requests that an earlier demotion may not have seen end.
         demotion.add_uncovered_access(&holdings, &after).await?;
-        if is_lowered {
+        if lists_leftovers {
             demotion.add_leftovers(&holdings).await;
         } else if demotion.0.ending.is_empty() {
             return Ok(None);

@@ -14,6 +14,7 @@ use serde_json::json;
 
 use super::holdings::Holdings;
 use super::is_blockable;
+use crate::teams::former_admins;
 use crate::teams::members::{is_admin, roles_of};
 
 /// UserBlock annotation: the user's [`Privileges`] in each namespace before the block, as JSON.
@@ -36,8 +37,8 @@ pub(super) struct Exposure {
     pub(super) highest: Privileges,
     /// Whether `highest` assumes the worst, because the subject's former roles are unknown.
     pub(super) is_assumed: bool,
-    /// When an earlier removal blocked the user.
-    pub(super) blocked_at: Option<Timestamp>,
+    /// When an earlier removal or demotion took the team's Secrets from the subject.
+    pub(super) locked_out_at: Option<Timestamp>,
 }
 
 /// The blocks that earlier removals have created for one user.
@@ -65,11 +66,18 @@ impl History {
 
         let recorded = self.privileges_in(&holdings.namespace);
         let is_assumed = recorded.is_none() && may_have_left_unblocked(holdings, subject);
-        let former = recorded.unwrap_or(Privileges { reads_secrets: is_assumed, adds_members: is_assumed });
+        let mut former = recorded.unwrap_or(Privileges { reads_secrets: is_assumed, adds_members: is_assumed });
 
         let creation_times = self.blocks_of(&holdings.namespace).filter_map(UserBlock::creation_timestamp);
-        let blocked_at = creation_times.map(|time| time.0).min();
-        Exposure { current, highest: current.union(former), is_assumed, blocked_at }
+        let mut locked_out_at = creation_times.map(|time| time.0).min();
+
+        if let Some(admin) = holdings.project.as_ref().and_then(|project| former_admins::find(project, subject)) {
+            if !current.union(former).reads_secrets {
+                locked_out_at = Some(admin.until);
+            }
+            former = former.union(Privileges { reads_secrets: true, adds_members: admin.was_owner });
+        }
+        Exposure { current, highest: current.union(former), is_assumed, locked_out_at }
     }
 
     fn privileges_in(&self, namespace: &str) -> Option<Privileges> {

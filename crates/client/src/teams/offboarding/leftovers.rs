@@ -237,18 +237,18 @@ impl Search<'_> {
         self.accounts.iter().any(|it| it.name.as_ref() == Some(&account))
     }
 
-    /// Returns whether the subject could read an object, now or before an earlier removal.
+    /// Returns whether the subject could read an object, now or before an earlier removal or demotion.
     fn could_read(&self, object: &ObjectMeta) -> bool {
         let created_at = object.creation_timestamp.as_ref().map(|time| time.0);
-        let predates_block = self.exposure.blocked_at.is_none_or(|blocked_at| created_at <= Some(blocked_at));
-        self.exposure.highest.reads_secrets && predates_block
+        let predates_lockout = self.exposure.locked_out_at.is_none_or(|time| created_at <= Some(time));
+        self.exposure.highest.reads_secrets && predates_lockout
     }
 
     /// Returns whether the subject can read an object that a removal has created. A removal blocks before it creates.
     fn can_read_now(&self, object: &ObjectMeta) -> bool {
         let created_at = object.creation_timestamp.as_ref().map(|time| time.0);
-        let predates_block = self.exposure.blocked_at.is_none_or(|blocked_at| created_at < Some(blocked_at));
-        self.exposure.current.reads_secrets && predates_block
+        let predates_lockout = self.exposure.locked_out_at.is_none_or(|time| created_at < Some(time));
+        self.exposure.current.reads_secrets && predates_lockout
     }
 
     /// The platform learns a person's groups only when they sign in.
