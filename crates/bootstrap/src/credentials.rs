@@ -13,7 +13,7 @@ use allotment_system::daemon::CLUSTER_NAME;
 use allotment_system::files::write_private;
 use anyhow::{Context as _, Result};
 use k8s_openapi::api::authentication::v1::{SelfSubjectReview, TokenRequest, TokenRequestSpec};
-use k8s_openapi::api::core::v1::{Secret, ServiceAccount};
+use k8s_openapi::api::core::v1::ServiceAccount;
 use kube::api::{DynamicObject, PostParams};
 use kube::{Api, Client};
 use serde_json::{Value, json};
@@ -21,7 +21,6 @@ use tokio::time::{sleep, timeout};
 use zeroize::Zeroizing;
 
 use crate::manifests;
-use allotment_system::terminal::note;
 
 /// The ServiceAccounts of this command, and of controllers outside the cluster. Both are in `allot-planes`, because
 /// their tokens are admin credentials.
@@ -75,20 +74,6 @@ pub(crate) async fn is_account(client: &Client, account: &str) -> Result<bool> {
     let user =
         review.context("cannot identify the kubeconfig's user")?.status.and_then(|status| status.user_info?.username);
     Ok(user == Some(format!("system:serviceaccount:{PLANES_NAMESPACE}:{account}")))
-}
-
-/// Warns about the token Secrets that version 0.2 created. Running controllers may still use one.
-pub(crate) async fn warn_about_lasting_tokens(client: &Client) -> Result<()> {
-    let secrets = Api::<Secret>::namespaced(client.clone(), PLANES_NAMESPACE);
-    for name in [OWN_ACCOUNT, CONTROLLERS_ACCOUNT] {
-        if secrets.get_metadata_opt(name).await.with_context(|| format!("cannot read Secret {name}"))?.is_some() {
-            note(&format!(
-                "warning: an earlier version created a token that never expires; restart any controllers that run \
-                 outside the cluster, then run `kubectl delete secret -n {PLANES_NAMESPACE} {name}`"
-            ));
-        }
-    }
-    Ok(())
 }
 
 /// Keeps renewing the controllers' token, if they run with the kubeconfig that `allot bootstrap` wrote.

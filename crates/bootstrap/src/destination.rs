@@ -230,7 +230,7 @@ impl Destination {
             let expires = credentials::write_admin(&self.client, &endpoint_of(&path)?, &path).await?;
             note(&format!("Moved: the admin kubeconfig expires at {expires}; run this command again to renew it"));
         }
-        credentials::warn_about_lasting_tokens(&self.client).await
+        Ok(())
     }
 }
 

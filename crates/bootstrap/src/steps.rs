@@ -256,8 +256,9 @@ impl Steps<'_> {
         let dir = self.server.dir();
         dir.set_moved(&record.destination())?;
         let transfer = Transfer::read(&self.source).await?;
+        Destination::open(dir, &self.settings.faults).await?.renew_admin(dir).await?;
+        // The rest uses the new token, because upgraded controllers end a lasting one.
         let destination = Destination::open(dir, &self.settings.faults).await?;
-        destination.renew_admin(dir).await?;
         let has_admission = destination.installer().has_admission().await?;
         self.hand_over_control_planes(&destination, &transfer).await?;
         if destination.holder().await? == Holder::Bootstrap {

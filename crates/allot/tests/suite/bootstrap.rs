@@ -75,12 +75,21 @@ impl Fixture {
         let token = self.platform.controller_kubeconfig().with_file_name("controllers.token");
         let issued = std::fs::read(Path::new(&command[3]).with_file_name("controllers.token")).expect("a token");
         std::fs::write(&token, &issued).expect("a file");
+
+        // Release 0.2 has left a token Secret for each account.
+        for name in ["allot-bootstrap", "allot-external-controllers"] {
+            let metadata = json!({"name": name, "annotations": {"kubernetes.io/service-account.name": name}});
+            let secret = json!({"metadata": metadata, "type": "kubernetes.io/service-account-token"});
+            create(&Api::<Secret>::namespaced(self.admin.clone(), "allot-planes"), secret).await;
+        }
+
         let server = Server::replica(&self.platform, "log", &[]).await;
         server.wait_for_log(LEADER_MESSAGE).await;
         let is_renewed = || std::fs::read(&token).is_ok_and(|current| current != issued);
         eventually(async || is_renewed().then_some(()).ok_or("the token was not renewed")).await;
         let is_lasting = |secret: &Secret| secret.type_.as_deref() == Some("kubernetes.io/service-account-token");
-        assert!(!list::<Secret>(&self.admin).await.iter().any(is_lasting));
+        let has_lasting = async || list::<Secret>(&self.admin).await.iter().any(is_lasting);
+        eventually(async || (!has_lasting().await).then_some(()).ok_or("a lasting token remains")).await;
         server
     }
 

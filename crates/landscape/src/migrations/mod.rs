@@ -5,6 +5,8 @@
 
 mod api_groups;
 mod blocks;
+mod bootstrap_tokens;
+mod patch;
 mod purposes;
 mod shared_files;
 
@@ -23,6 +25,9 @@ pub(crate) const LATEST: u32 = 1;
 
 /// Runs the migrations that the platform lacks.
 pub(crate) async fn run(client: &Client, manager: &str) -> Result<(), LandscapeError> {
+    // This step precedes the marker, because it must wait for a start at which the controllers have another token.
+    bootstrap_tokens::end(client).await?;
+
     let markers = Api::<ConfigMap>::namespaced(client.clone(), SYSTEM_NAMESPACE);
     let marker = markers.get_opt(INITIALIZED_MARKER).await;
     let marker = marker.map_err(|error| call_failed(format!("read ConfigMap {INITIALIZED_MARKER}"), error))?;
