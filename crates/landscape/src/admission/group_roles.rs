@@ -1,5 +1,7 @@
 //! Finds the teams in which an external API server still gives a role to a group that may contain a blocked user.
 
+use std::time::Duration;
+
 use allotment_api::catalog;
 use allotment_api::names::{GROUP, SYSTEM_NAMESPACE};
 use allotment_api::reasons::WarningReason;
@@ -10,11 +12,17 @@ use allotment_core::requests::RequestIndex;
 use allotment_core::tenancy::Team;
 use allotment_core::write::ObjectKey;
 use allotment_pki::login::block_name;
+use futures::{StreamExt as _, stream};
 use kube::Client;
 
 use super::context::Context;
 use super::lookup::{Permission, is_allowed};
 use crate::blocks::PROJECTS;
+
+/// Maximum number of teams that are reviewed at the same time.
+const MAX_CONCURRENCY: usize = 16;
+/// The time for all reviews. A webhook has ten seconds, in which the clusters are searched too.
+const REVIEW_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A team with groups that may contain the blocked user.
 struct ExposedTeam {
@@ -23,7 +31,7 @@ struct ExposedTeam {
     groups: Vec<String>,
 }
 
-/// Returns a warning for each team that the user of a block may still read through a group.
+/// Returns a warning if the user of a block may still read a team through a group.
 pub(super) async fn preview_group_roles(context: &Context, namespace: &str, user: &str) -> Vec<String> {
     if !context.is_external_platform_group(GROUP) {
         return Vec::new();
@@ -32,13 +40,26 @@ pub(super) async fn preview_group_roles(context: &Context, namespace: &str, user
         return vec![WarningReason::GroupAccessWorks.warning("the teams, which the platform has not listed yet")];
     };
 
-    let mut warnings = Vec::new();
-    for team in controllers.with_index(|index| find_exposed_teams(index, namespace, user)) {
-        if can_groups_read(client, &team).await {
-            warnings.push(WarningReason::GroupAccessWorks.warning(&format!("team {}", team.name)));
+    let teams = controllers.with_index(|index| find_exposed_teams(index, namespace, user));
+    let open = find_open_team(client, &teams).await;
+    open.iter().map(|open| WarningReason::GroupAccessWorks.warning(open)).collect()
+}
+
+/// Describes the first team that its groups can read. One is enough, because the caller polls until there is none.
+async fn find_open_team(client: &Client, teams: &[ExposedTeam]) -> Option<String> {
+    let reviews: Vec<_> = teams.iter().map(|team| can_groups_read(client, team)).collect();
+    let mut results = stream::iter(reviews).buffered(MAX_CONCURRENCY);
+    let search = async {
+        for team in teams {
+            if results.next().await == Some(true) {
+                return Some(format!("team {}", team.name));
+            }
         }
-    }
-    warnings
+        None
+    };
+
+    let found = tokio::time::timeout(REVIEW_TIMEOUT, search).await;
+    found.unwrap_or_else(|_| Some("the teams that the API server did not review in time".to_owned()))
 }
 
 fn find_exposed_teams(index: &RequestIndex, namespace: &str, user: &str) -> Vec<ExposedTeam> {
@@ -79,4 +100,41 @@ async fn can_groups_read(client: &Client, team: &ExposedTeam) -> bool {
         }
     }
     false
+}
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+
+    use http::{Request, Response};
+    use kube::client::Body;
+    use serde_json::json;
+    use tokio::time::Instant;
+
+    use super::*;
+
+    /// Returns a client whose mock server needs 100 ms for each review.
+    fn slow_authorizer(is_allowed: bool) -> Client {
+        let service = tower::service_fn(move |_: Request<Body>| async move {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            let review = json!({"metadata": {}, "spec": {}, "status": {"allowed": is_allowed}});
+            Ok::<_, Infallible>(Response::new(Body::from(review.to_string().into_bytes())))
+        });
+        Client::new(service, "default")
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn reviews_end_in_time_and_fail_closed() {
+        let team = |number| ExposedTeam { name: format!("t{number}"), namespace: "n".to_owned(), groups: Vec::new() };
+        for (count, is_allowed, expected) in [
+            (100, false, None),
+            (1000, true, Some("team t0")),
+            (1000, false, Some("the teams that the API server did not review in time")),
+        ] {
+            let teams: Vec<ExposedTeam> = (0..count).map(team).collect();
+            let started = Instant::now();
+            assert_eq!(find_open_team(&slow_authorizer(is_allowed), &teams).await.as_deref(), expected);
+            assert!(started.elapsed() < Duration::from_secs(6), "{count}");
+        }
+    }
 }
