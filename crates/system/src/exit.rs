@@ -17,7 +17,8 @@ Exit codes:
        `catalog lint`, `catalog diff --exit-code`: the check could not run.
        `release lint`, `release diff`: the check could not run.
     3  `team remove`, `team add`, `block`: the person is removed or demoted, but can still use what the command has listed.
-       `share`: the access is revoked or lowered, but the cluster cannot end what the command has listed.
+       `share`, `delete access`: the access is revoked or lowered, but the cluster cannot end what the command has listed.
+       `controlplane restore`: the data is restored, but the listed objects may give access that was revoked since.
        `logout`: the login is deleted, but its issuer cannot revoke a copy of it.
     4  `bootstrap`, `certs --rotate`, `controlplane backup`, `uninstall`: the result lacks what the command has named.
    64  Usage error (the checks above use 2).

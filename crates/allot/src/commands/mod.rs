@@ -233,9 +233,7 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
             Box::pin(with_timeout(arguments.timeout, Box::pin(cp::kubeconfig::run(target, arguments))))
         }
         Command::Cp(CpCommand::Backup(arguments)) => Box::pin(cp::backup::run(target, arguments)),
-        Command::Cp(CpCommand::Restore(arguments)) => {
-            Box::pin(async move { Ok(cp::restore::run(target, arguments).await?) })
-        }
+        Command::Cp(CpCommand::Restore(arguments)) => Box::pin(cp::restore::run(target, arguments)),
         Command::Cp(CpCommand::Templates(arguments)) => Box::pin(async move { channels::templates(&arguments) }),
         Command::Envtest(arguments) => Box::pin(async move { envtest::run(&arguments) }),
         Command::Apiserver(arguments) => Box::pin(substitutes::apiserver(*arguments)),

@@ -13,14 +13,16 @@ use allotment_client::clusters::control_planes::explain_transfer;
 use allotment_client::connection::{PlatformClient, Target};
 use allotment_controllers::controlplanes::RuntimeError;
 use allotment_controllers::controlplanes::transfer::{
-    Backup, Location, RESTORING, remove_ended_access, restore_in_pod,
+    Backup, Location, RESTORING, RestoredAccess, remove_ended_access, restore_in_pod,
 };
 use allotment_controllers::runtimes::etcd::Snapshot;
+use allotment_machinery::printable::sanitize;
 use allotment_processes::assets::Assets;
 use allotment_processes::control_planes::{Ports, Restore};
 use allotment_server::env::system_env;
 use allotment_store::Keyring;
 use allotment_store::encrypted_file::Reader;
+use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::paths;
 use allotment_views::control_plane::{condition, not_ready};
 use anyhow::{Context as _, Result, ensure};
@@ -30,19 +32,31 @@ use tokio::time::{Instant, sleep};
 
 use super::backup::{FORMAT, MANIFEST, Manifest, SNAPSHOT, open, verify_snapshot};
 use crate::cli::CpRestore;
-use crate::output::note;
+use crate::output::{self, note};
 
 /// The annotation with the time of the last restore. Writing it triggers a reconcile.
 const RESTORED_AT: &str = "controlplane.allotment.dev/restored-at";
-const OWN_ACCOUNTS_WARNING: &str = "warning: the ServiceAccounts and role bindings that users have created inside the \
-    cluster are as in the backup; delete those that were revoked since";
 const INCOMPLETE: &str = "the restore is incomplete, and components may be asleep; run it again with --force";
 const NODES_WARNING: &str = "warning: Nodes and Pods return to their state in the backup; afterwards, restart the kubelet \
     on each machine that joined since, and join all machines again if the control plane's address has changed";
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Restores the backup and waits until the control plane is ready.
-pub(crate) async fn run(target: &Target, arguments: CpRestore) -> Result<()> {
+/// Restores the backup, and lists the access in it that may have ended since.
+pub(crate) async fn run(target: &Target, arguments: CpRestore) -> Outcome {
+    let unverified = restore(target, arguments).await?;
+    if unverified.is_empty() {
+        return Ok(());
+    }
+
+    note("These are as in the backup, even if they were deleted or changed since:");
+    output::data(&unverified.iter().map(|object| sanitize(object)).collect::<Vec<_>>().join("\n"))?;
+    let message = "the control plane is restored, but revoked access may work again; delete each listed object that \
+                   was revoked after the backup";
+    Err(Failure::new(Code::AccessRemains, message))
+}
+
+/// Restores the backup and waits until the control plane is ready. Returns the users' ServiceAccounts and bindings.
+async fn restore(target: &Target, arguments: CpRestore) -> Result<Vec<String>> {
     let keyring = arguments.key.keyring().map_err(|failure| failure.error)?;
     let Manifest { objects: backup, revision, .. } = read_manifest(&arguments.dir, keyring.as_ref())?;
     let saved = backup.plane();
@@ -71,12 +85,12 @@ pub(crate) async fn run(target: &Target, arguments: CpRestore) -> Result<()> {
         restore_processes(&location, &backup, restore, arguments.timeout).await.context(INCOMPLETE)?
     };
 
-    let removed = remove_ended_access(&location, arguments.timeout).await.map_err(explain_transfer);
-    let removed = removed.context("cannot remove the ended access from the restored data").context(INCOMPLETE)?;
+    let access = remove_ended_access(&location, arguments.timeout).await.map_err(explain_transfer);
+    let RestoredAccess { removed, unverified } =
+        access.context("cannot remove the ended access from the restored data").context(INCOMPLETE)?;
     if removed > 0 {
         note(&format!("removed {removed} of the backup's identities, because no current AccessRequest has them"));
     }
-    note(OWN_ACCOUNTS_WARNING);
 
     // The new time makes the platform check all access again. Its last check may have seen the former data.
     resume(&location, &ncp).await.map_err(explain_transfer)?;
@@ -88,7 +102,7 @@ pub(crate) async fn run(target: &Target, arguments: CpRestore) -> Result<()> {
         ready.map_err(|failure| failure.error.context("the data is restored, but the control plane is not ready"))?;
     }
     note(&format!("restored {} from {}", saved.key(), arguments.dir.display()));
-    Ok(())
+    Ok(unverified)
 }
 
 async fn restore_pods(

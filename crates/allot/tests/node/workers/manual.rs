@@ -78,7 +78,11 @@ fn only_valid_tokens_join_also_after_a_restore_and_a_rotation() {
     platform.allot(&format!("cp backup c {backup} -n default"));
     admin.run("delete ncp c --wait=false");
     admin.wait_for("get capn -o name", "");
-    platform.allot(&format!("cp restore {backup} --assets {} --timeout 5m", variable("NODE_PROGRAMS")));
+    // The command lists the bindings of add-ons, if the cluster has any.
+    let restore = format!("cp restore {backup} --assets {} --timeout 5m", variable("NODE_PROGRAMS"));
+    if let Err(error) = platform.try_allot(&restore) {
+        assert!(error.contains("the control plane is restored"), "{error}");
+    }
     cluster.wait_for("exec web -- busybox hostname", "web");
 
     let refusal = platform.try_allot("certs c -n default --rotate ca").expect_err("the nodes would be lost");

@@ -21,6 +21,8 @@ use crate::controlplanes::RuntimeError;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 const RBAC_RESOURCES: [&str; 4] = ["clusterrolebindings", "clusterroles", "rolebindings", "roles"];
+/// The start of the names of the bindings that Kubernetes creates.
+const SYSTEM_PREFIXES: [&str; 2] = ["system:", "kubeadm:"];
 /// The lengths of the parts of a UID.
 const UID_PARTS: [usize; 5] = [8, 4, 4, 4, 12];
 
@@ -46,9 +48,18 @@ enum Standing {
     Unchanged,
 }
 
-/// Starts etcd, and deletes the identities and permissions that the platform no longer grants. Returns the number of
-/// deleted identities. The API server must be asleep, and stays asleep.
-pub async fn remove_ended_access(location: &Location, timeout: Duration) -> Result<usize, RuntimeError> {
+/// The access in a restored control plane.
+#[derive(Debug)]
+pub struct RestoredAccess {
+    /// The number of identities that were deleted.
+    pub removed: usize,
+    /// The ServiceAccounts and role bindings of the cluster's users. Nothing shows which were deleted after the backup.
+    pub unverified: Vec<String>,
+}
+
+/// Starts etcd, and deletes the identities and permissions that the platform no longer grants. The API server must be
+/// asleep, and stays asleep.
+pub async fn remove_ended_access(location: &Location, timeout: Duration) -> Result<RestoredAccess, RuntimeError> {
     let was_turned_off = location.start_etcd().await?;
 
     let started = Instant::now();
@@ -64,7 +75,7 @@ pub async fn remove_ended_access(location: &Location, timeout: Duration) -> Resu
     result
 }
 
-async fn delete_ended_keys(location: &Location) -> Result<usize, RuntimeError> {
+async fn delete_ended_keys(location: &Location) -> Result<RestoredAccess, RuntimeError> {
     // The backup's own credentials for etcd may predate a rotation.
     let current = Backup::read(location).await?;
     let mut etcd = current.connect(location).await?;
@@ -72,11 +83,14 @@ async fn delete_ended_keys(location: &Location) -> Result<usize, RuntimeError> {
     let mut accounts = Vec::new();
     let mut permissions = Vec::new();
     for KeyLayout { prefix, rbac_suffix } in LAYOUTS {
-        accounts.extend(etcd.list_keys(&format!("{prefix}/serviceaccounts/{ACCESS_NAMESPACE}")).await?);
+        accounts.extend(etcd.list_keys(&format!("{prefix}/serviceaccounts")).await?);
         for resource in RBAC_RESOURCES {
             permissions.extend(etcd.list_keys(&format!("{prefix}/{resource}{rbac_suffix}")).await?);
         }
     }
+
+    let unverified = accounts.iter().chain(&permissions).filter_map(|key| describe_users_object(key)).collect();
+    accounts.retain(|key| key.contains(&format!("/serviceaccounts/{ACCESS_NAMESPACE}/")));
 
     let cluster = annotation(&current.control_plane.metadata, CLUSTER);
     let requests = list_requests(&location.client).await?;
@@ -87,7 +101,27 @@ async fn delete_ended_keys(location: &Location) -> Result<usize, RuntimeError> {
     for key in accounts.iter().chain(&permissions) {
         etcd.delete_key(key).await?;
     }
-    Ok(accounts.len())
+    Ok(RestoredAccess { removed: accounts.len(), unverified })
+}
+
+/// Names the ServiceAccount or binding of a key, unless it is one that Kubernetes or the platform creates.
+fn describe_users_object(key: &str) -> Option<String> {
+    let path = LAYOUTS.iter().find_map(|layout| key.strip_prefix(layout.prefix)?.strip_prefix('/'))?;
+    let (resource, object) = path.split_once('/')?;
+    let object = object.trim_start_matches('/');
+    let (namespace, name) = object.split_once('/').unwrap_or(("", object));
+    let is_system_binding = name == "cluster-admin" || SYSTEM_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
+
+    // These accounts are in every cluster. A binding that gives one of them a role is listed itself.
+    let (kind, is_built_in) = match resource.split('.').next()? {
+        "serviceaccounts" => {
+            ("ServiceAccount", name == "default" || ["kube-system", ACCESS_NAMESPACE].contains(&namespace))
+        }
+        "clusterrolebindings" => ("ClusterRoleBinding", is_system_binding),
+        "rolebindings" => ("RoleBinding", is_system_binding && namespace.starts_with("kube-")),
+        _ => return None,
+    };
+    (!is_built_in && request_uid(key).is_none()).then(|| format!("{kind} {object}"))
 }
 
 /// Returns the metadata of the AccessRequests by UID.
@@ -127,6 +161,26 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn only_the_accounts_and_bindings_of_users_are_listed() {
+        for (key, expected) in [
+            ("/registry/serviceaccounts/app/ci", Some("ServiceAccount app/ci")),
+            ("/registry/serviceaccounts/app/default", None),
+            ("/registry/serviceaccounts/kube-system/job-controller", None),
+            ("/registry/rolebindings/app/cluster-admin", Some("RoleBinding app/cluster-admin")),
+            ("/registry/rolebindings/kube-public/system:controller:bootstrap-signer", None),
+            ("/registry/clusterrolebindings/cluster-admin", None),
+            ("/registry/clusterrolebindings/access-0b9d2a54-6f1e-4c3a-9d57-1c2e8f7a6b40", None),
+            ("/registry/roles/app/reader", None),
+            (
+                "/allotment/tenants/platform/clusterrolebindings.rbac.authorization.k8s.io/ci",
+                Some("ClusterRoleBinding ci"),
+            ),
+        ] {
+            assert_eq!(describe_users_object(key).as_deref(), expected, "{key}");
+        }
+    }
 
     #[test]
     fn only_unchanged_access_to_this_cluster_keeps_its_permissions() {

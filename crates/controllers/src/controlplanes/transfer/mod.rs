@@ -11,7 +11,7 @@ mod restore_pod;
 mod tunnel;
 
 pub use backup::{Backup, RESTORING};
-pub use ended_access::remove_ended_access;
+pub use ended_access::{RestoredAccess, remove_ended_access};
 pub use location::{Location, component_api};
 pub use migration::{Migration, MigrationStep};
 pub use restore_pod::restore_in_pod;

@@ -136,12 +136,15 @@ async fn restore_keeps_only_current_access(env: &TestEnv, user: &str, owner: &Cl
     let revoked = client_from(&share("--with alice --role cluster-admin --static --write-kubeconfig -", 0)).await;
     let lowered = client_from(&share("--with bob --role cluster-admin --static --write-kubeconfig -", 0)).await;
     let [backup, data, programs] = [env.path().join("backup"), env.data(), env.path().join("bin")];
+    create(&Api::<ServiceAccount>::default_namespaced(owner.clone()), json!({"metadata": {"name": "ci"}})).await;
     allot(env, &format!("cp backup dev {} -n team", backup.display()), 0, &[]);
     share("--with alice --revoke", 3);
     share("--with bob --role view --static --write-kubeconfig -", 3);
 
     let flags = format!("--force --data-dir {} --assets {}", data.display(), programs.display());
-    allot(env, &format!("cp restore {} {flags}", backup.display()), 0, &["removed 1 of the backup's identities"]);
+    let restore = format!("cp restore {} {flags}", backup.display());
+    let listed = allot(env, &restore, 3, &["removed 1 of the backup's identities"]);
+    assert_eq!(listed.trim(), "ServiceAccount default/ci");
 
     let secrets = |client: &Client| Api::<Secret>::default_namespaced(client.clone());
     let all = ListParams::default();
