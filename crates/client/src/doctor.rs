@@ -21,6 +21,7 @@ use jiff::Timestamp;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
+use crate::access::sign_in;
 use crate::calls::errors;
 use crate::calls::listing::{self, ListError};
 use crate::connection::{self, Discovered, PlatformClient, Target};
@@ -257,8 +258,26 @@ fn unreadable(check: &'static str, error: &anyhow::Error) -> Finding {
     Status::Failed.of(check, errors::describe(error)).with_fix("check your credentials and the server's log")
 }
 
-/// Returns why the server is not ready, omitting the checks that pass, or why its store rejects writes.
+/// Returns why the server is not ready, omitting the checks that pass, or why it rejects writes or the user.
 pub async fn health_problem(platform: &PlatformClient) -> anyhow::Result<Option<String>> {
+    if let Some(problem) = server_problem(platform).await? {
+        return Ok(Some(problem));
+    }
+    Ok(find_rejection(platform).await)
+}
+
+/// Says why the platform rejects a member. An external API server knows of no suspension, and passes the health check.
+async fn find_rejection(platform: &PlatformClient) -> Option<String> {
+    // An administrator learns of a suspension from the instance, which only they can read.
+    if read_instance(&platform.client).await.is_ok() {
+        return None;
+    }
+    let error = sign_in::report_groups(platform).await.err()?;
+    let error = error.downcast_ref::<kube::Error>()?;
+    matches!(error, kube::Error::Api(status) if status.code == 403).then(|| errors::explain(error))
+}
+
+async fn server_problem(platform: &PlatformClient) -> anyhow::Result<Option<String>> {
     let request = http::Request::get("/readyz").body(Vec::new())?;
     Ok(match tokio::time::timeout(HEALTH_TIMEOUT, platform.client.request_text(request)).await {
         // A replica on a full etcd stays ready, because it still serves reads.

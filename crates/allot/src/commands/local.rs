@@ -8,8 +8,6 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use allotment_client::access::sign_in;
-use allotment_client::calls::errors;
 use allotment_client::connection::{self, Discovered, PlatformClient, Target};
 use allotment_client::doctor::health_problem;
 use allotment_controllers::instance::read_instance;
@@ -296,17 +294,11 @@ pub(super) async fn status(target: &Target, arguments: Status) -> Outcome {
     }
     let platform = discovered.connect().await?;
     report.message = health_problem(&platform).await?;
-    let mut is_suspended = false;
-    if report.message.is_none() {
-        match read_instance(&platform.client).await {
-            Ok(instance) => is_suspended = instance.is_access_suspended,
-            // Only an administrator can read the instance.
-            Err(_) => report.message = find_rejection(&platform).await,
-        }
-    }
-
     report.status = if report.message.is_none() { "Ready" } else { "NotReady" };
-    if is_suspended {
+
+    // Only an administrator can read the instance. A suspension already fails the health check of other users.
+    let instance = if report.message.is_none() { read_instance(&platform.client).await.ok() } else { None };
+    if instance.is_some_and(|instance| instance.is_access_suspended) {
         report.status = "Suspended";
         report.message = Some(SUSPENSION_ADVICE.to_owned());
     }
@@ -314,13 +306,6 @@ pub(super) async fn status(target: &Target, arguments: Status) -> Outcome {
     report.server = Some(platform.server);
     report.kubeconfig = Some(platform.kubeconfig);
     report.print(arguments.output)
-}
-
-/// Says why the platform rejects the user. An external API server knows of no suspension, and passes the health check.
-async fn find_rejection(platform: &PlatformClient) -> Option<String> {
-    let error = sign_in::report_groups(platform).await.err()?;
-    let error = error.downcast_ref::<kube::Error>()?;
-    matches!(error, kube::Error::Api(status) if status.code == 403).then(|| errors::explain(error))
 }
 
 impl Report {

@@ -64,6 +64,12 @@ pub async fn login_info(platform: &PlatformClient) -> anyhow::Result<LoginInfo> 
     info.context("this platform has published no logins; check that its controllers run")
 }
 
+/// Returns a client for the platform's own listener, with the user's credentials. An embedded API server has none.
+pub(crate) async fn separate_listener(platform: &PlatformClient) -> anyhow::Result<Option<kube::Client>> {
+    let info = login_info(platform).await?;
+    info.platform.is_some().then(|| platform.for_server(&info.server)).transpose()
+}
+
 /// Shows the user's token to a platform on an external API server, which learns their groups in no other way.
 ///
 /// # Errors
@@ -73,12 +79,7 @@ pub async fn report_groups(platform: &PlatformClient) -> anyhow::Result<()> {
     if platform.forwarded_token().is_some() {
         return Ok(());
     }
-    let info = login_info(platform).await?;
-    if info.platform.is_none() {
-        return Ok(());
-    }
-
-    let listener = platform.for_server(&info.server)?;
+    let Some(listener) = separate_listener(platform).await? else { return Ok(()) };
     let report = listener.request_text(http::Request::get(ACCESS_PATH).body(Vec::new())?);
     tokio::time::timeout(SIGN_IN_REPORT_TIMEOUT, report).await.context("the platform does not answer")??;
     Ok(())

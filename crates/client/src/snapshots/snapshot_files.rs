@@ -8,12 +8,11 @@ mod verifier;
 use allotment_fields::Fields as _;
 use allotment_system::exit::{Code, Failure};
 use allotment_system::progress::Progress;
-use anyhow::anyhow;
 use http::{Response, StatusCode};
 use http_body_util::{BodyExt as _, Limited};
 use kube::client::Body;
 
-use crate::access::sign_in::login_info;
+use crate::access::sign_in::separate_listener;
 use crate::connection::PlatformClient;
 pub use export::export;
 pub use import::{Import, Source};
@@ -23,13 +22,7 @@ const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
 /// Returns a client for the platform's own listener, with the user's credentials for the platform API.
 async fn connect(platform: &PlatformClient) -> anyhow::Result<kube::Client> {
-    let info = login_info(platform).await;
-    let info =
-        info.map_err(|_| anyhow!("the platform has not published its address; check that its controllers run"))?;
-    match info.platform {
-        Some(_) => platform.for_server(&info.server),
-        None => Ok(platform.client.clone()),
-    }
+    Ok(separate_listener(platform).await?.unwrap_or_else(|| platform.client.clone()))
 }
 
 /// Returns the body of a small response.

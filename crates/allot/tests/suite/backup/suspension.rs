@@ -56,6 +56,7 @@ async fn restored_access_is_suspended_until_it_is_confirmed_or_struck() {
     check(&fixture.env, "doctor", 1, "allot confirm-access");
     check(&fixture.env, "status", 1, "allot confirm-access");
     fixture.person("jane").cannot("status", ADVICE);
+    fixture.person("jane").cannot("doctor", ADVICE);
     fixture.operate_until("explain accessrequest dev.bob -n garden-shop", 0, ADVICE).await;
     fixture.operate("explain cluster dev -n garden-shop", ADVICE);
 
