@@ -311,7 +311,7 @@ test("an owner changes roles, and a member's name stays text", async () => {
   await submit(removal);
   await see(page.locator("#report"), HOSTILE);
   assert.equal(await page.locator("main img, #report img").count(), 0);
-  await closeReport(page, "Access has ended");
+  await closeReport(page, "These keep working");
 
   const own = await openDialog(page, "Change role", row(page, "Members", "olga"));
   await own.getByLabel("Role").selectOption("viewer");
