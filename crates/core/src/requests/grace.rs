@@ -151,6 +151,8 @@ fn grace(cluster: &Cluster) -> SignedDuration {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use serde_json::json;
 
     use super::super::Object;
@@ -177,7 +179,7 @@ mod tests {
                 "spec": {"clusterProviderRef": {"name": "p", "profile": "p"}, "dedicated": true, "deletionPolicy": policy,
                     "tenants": [tenant]}});
             let mut index = RequestIndex::new();
-            index.apply(Object::Cluster(serde_json::from_value(cluster).unwrap()));
+            index.apply(Object::Cluster(Arc::new(serde_json::from_value(cluster).unwrap())));
 
             let left = index.destruction_time(&key, now).map(|time| time.duration_since(now).as_mins());
             assert_eq!(left, minutes, "{is_released}, {policy:?}, {waived_by}");
