@@ -37,6 +37,8 @@ fn request_gets_upgrades_and_deletes_its_machines() {
     cluster.wait_for(KUBELETS, "v1.33.4");
     cluster.run(&format!("run hello --image={BUSYBOX} --restart=Never -- echo hello"));
     cluster.wait_for("logs hello", "hello");
+    // A running Pod without a controller would block the upgrade.
+    cluster.wait_for("get pod hello -o jsonpath={.status.phase}", "Succeeded");
     cluster.wait_for("get endpointslice kubernetes -o jsonpath={..addresses[*]}", ADDRESS);
     assert_eq!(cluster.run(r"get nodes -o jsonpath={..labels.example\.com/size}"), "small");
 
