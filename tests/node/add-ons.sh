@@ -13,6 +13,7 @@ start_add_ons() {
     if has_add_on metrics; then start_metrics_server; fi
     if has_add_on volumes; then start_provisioner; fi
     if has_add_on traefik; then start_traefik; fi
+    if has_add_on traefik-2; then start_traefik_2; fi
     # The first metrics need two scrapes, so the other add-ons start meanwhile.
     if has_add_on metrics; then wait_until kubectl top node node; fi
 }
@@ -71,7 +72,14 @@ start_traefik() {
     kubectl create --filename "$NODE_ASSETS/gateway-api/crds"
     "$HERE/image.sh" traefik:test "$NODE_ASSETS/traefik/bin/traefik"
     wait_until kubectl wait --for=condition=Established customresourcedefinitions --all
-    kubectl create --filename "$HERE/add-ons/traefik.yaml"
+    kubectl create --filename "$HERE/add-ons/traefik.yaml" --filename "$HERE/add-ons/gateway.yaml"
     wait_until kubectl --namespace=traefik wait --for=condition=Available deployment/traefik
     wait_until kubectl --namespace=traefik wait --for=condition=Programmed gateway/gateway
+}
+
+# Traefik 2 takes the place of Traefik 3. It does not know this version of the Gateway API.
+start_traefik_2() {
+    "$HERE/image.sh" traefik:test "$NODE_ASSETS/traefik-2/bin/traefik"
+    sed /kubernetesgateway/d "$HERE/add-ons/traefik.yaml" | kubectl create --filename -
+    wait_until kubectl --namespace=traefik wait --for=condition=Available deployment/traefik
 }

@@ -12,7 +12,7 @@ kind: ClusterRole
 metadata: {name: traefik}
 rules:
 - apiGroups: [""]
-  resources: [configmaps, namespaces, nodes, pods, secrets, services]
+  resources: [configmaps, endpoints, namespaces, nodes, pods, secrets, services]
   verbs: [get, list, watch]
 - apiGroups: [discovery.k8s.io, networking.k8s.io, gateway.networking.k8s.io]
   resources: ["*"]
@@ -69,16 +69,3 @@ metadata:
   name: traefik
   labels: {app.kubernetes.io/name: traefik}
 spec: {controller: traefik.io/ingress-controller}
----
-apiVersion: gateway.networking.k8s.io/v1
-kind: GatewayClass
-metadata: {name: traefik}
-spec: {controllerName: traefik.io/gateway-controller}
----
-apiVersion: gateway.networking.k8s.io/v1
-kind: Gateway
-metadata: {name: gateway, namespace: traefik}
-spec:
-  gatewayClassName: traefik
-  listeners:
-  - {name: http, protocol: HTTP, port: 80, allowedRoutes: {namespaces: {from: All}}}

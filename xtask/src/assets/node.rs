@@ -30,6 +30,8 @@ pub(crate) const TRAEFIK: &str = "traefik=3.7.1";
 /// The release that [`TRAEFIK`] supports, as a Go module, and the module's checksum.
 const GATEWAY_API: &str = "sigs.k8s.io/gateway-api@v1.5.1";
 const GATEWAY_API_SUM: &str = "h1:RqVRIlkhLhUO8wOHKTLnTJA6o/1un4po4/6M1nRzdd0=";
+/// This release reads only Endpoints. It is the default of k3s up to 1.31.
+const TRAEFIK_2: &str = "traefik=2.11.2";
 /// The package `argocd-cli` also has Argo CD's servers.
 const ARGO_CD: &[&str] = &["argocd-cli=3.4.3", "redis-server=8.8.0"];
 /// The same release as a Go module, which has the CRDs, and the module's checksum.
@@ -62,6 +64,11 @@ pub(crate) fn install_traefik() -> Result<()> {
         fs::create_dir(dir)?;
         output(Command::new("cp").args(["--recursive", "--no-preserve=mode"]).arg(crds).arg(dir.join("crds"))).map(drop)
     })
+}
+
+/// Adds Traefik 2 to the directory of [`install`].
+pub(crate) fn install_traefik_2() -> Result<()> {
+    ensure_installed(&install()?.join("traefik-2"), &[TRAEFIK_2], unpack_conda)
 }
 
 /// Installs Argo CD and Redis, and returns the parent of `bin` and `crds`.

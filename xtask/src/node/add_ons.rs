@@ -42,11 +42,12 @@ pub(crate) fn install(list: &OsStr) -> Result<()> {
             "second-node" => Ok(()),
             "tilt" => assets::node::install_tilt(),
             "traefik" => assets::node::install_traefik(),
+            "traefik-2" => assets::node::install_traefik_2(),
             "volumes" => {
                 assets::node::install_postgres().and_then(|()| go::LOCAL_PATH_PROVISIONER.build(&assets::kubernetes()?))
             }
             _ => bail!(
-                "{VARIABLE} names the unknown add-on {name:?}; use laptop, metrics, network-policies, preview, second-node, tilt, traefik or volumes"
+                "{VARIABLE} names the unknown add-on {name:?}; use laptop, metrics, network-policies, preview, second-node, tilt, traefik, traefik-2 or volumes"
             ),
         };
         installed.with_context(|| format!("cannot install the add-on {name}"))?;

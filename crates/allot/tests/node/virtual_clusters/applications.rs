@@ -1,5 +1,6 @@
 //! Teams install and publish a chart on a host with Traefik, metrics-server, a volume provisioner and NetworkPolicies.
 
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
@@ -8,9 +9,11 @@ use allotment_testutil::polling::eventually_blocking;
 
 use super::platform::{HOST, HOST_KUBECONFIG, PlatformWithHost, node_assets};
 use super::workloads::{DATABASE, WEB, apply, reach_web, roll_out};
-use crate::harness::{Kubectl, ROOT, has_add_ons, output};
+use crate::harness::{Kubectl, ROOT, has_add_ons, import_image_with, output};
 use crate::helm;
 
+/// A stand-in for the image of a chart's test.
+const WGET: &str = "wget:1";
 const DOMAIN: &str = "apps.example.test";
 const TRAEFIK: &str = "http://traefik.traefik.svc.cluster.local";
 
@@ -132,7 +135,45 @@ fn request_reaches_an_isolated_cluster_through_the_hosts_ingress() {
     platform.add_host("--ingress-reachable-from-pods");
     shop.wait_until(&visit, "", |response| response.starts_with("web-"));
     check_that_pods_cannot_reach_the_listener(&platform, &shop);
-    platform.delete_clusters(&["shop"]);
+    check_that_a_visit_waits_for_a_slow_server(&platform);
+    platform.delete_clusters(&["shop", "slow"]);
+}
+
+#[test]
+#[ignore = "soak(node): needs NODE_ADD_ONS=traefik-2"]
+fn visit_wakes_a_preview_behind_a_controller_that_reads_only_endpoints() {
+    if !has_add_ons("traefik-2") {
+        return;
+    }
+    let platform = PlatformWithHost::without_host();
+    platform.add_host(&format!("--host-kubeconfig {HOST_KUBECONFIG} --domain {DOMAIN}"));
+    platform.wait_for_host("Visits", "True");
+
+    check_that_a_visit_waits_for_a_slow_server(&platform);
+    platform.delete_clusters(&["slow"]);
+}
+
+/// Without a readiness probe, the server's Pod is ready long before it listens.
+fn check_that_a_visit_waits_for_a_slow_server(platform: &PlatformWithHost) {
+    let flags = "--asleep --wake-on-visit --static --write-kubeconfig -";
+    let slow = Kubectl::connect(&platform.allot(&format!("create cluster slow {flags}")));
+    // A wake waits up to 10 seconds for its other Pods anyway.
+    let late = "[sh, -c, 'busybox sleep 13; exec busybox httpd -f -p 8080 -h /etc']";
+    apply(&slow, &WEB.replace("[httpd, -f, -v, -p, '8080', -h, /etc]", late));
+    slow.run("create ingress web --rule /*=web:80");
+    let name = platform.allot("host-name slow");
+    wait_for_text(&name, "/robots.txt", "200 OK");
+
+    // Each redirect of the listener only means that the client must wait.
+    let status = eventually_blocking(|| {
+        let mut stream = TcpStream::connect("10.96.0.80:80").expect("the node reaches Traefik");
+        let request = format!("GET /hostname HTTP/1.1\r\nHost: {name}\r\n\r\n");
+        stream.write_all(request.as_bytes()).expect("Traefik reads the request");
+        let mut status = String::new();
+        BufReader::new(stream).read_line(&mut status).expect("Traefik responds");
+        if status.contains("307") { Err(status) } else { Ok(status) }
+    });
+    assert_eq!(status.trim(), "HTTP/1.1 200 OK");
 }
 
 /// A Pod that reached the listener for visits could wake its neighbors, whatever protects their routes.
@@ -161,6 +202,10 @@ fn team_publishes_a_chart_under_a_name_that_no_neighbor_can_take() {
     import_web_server();
     let chart = platform.home.join("web");
     output(helm::command().arg("create").arg(&chart), "").expect("helm creates a chart");
+    // The sandbox has no registry, and an image without a tag is always pulled.
+    let test = chart.join("templates/tests/test-connection.yaml");
+    let text = std::fs::read_to_string(&test).expect("the chart has a test");
+    std::fs::write(&test, text.replace("image: busybox", &format!("image: {WGET}"))).expect("the write succeeds");
     let values = format!(
         "autoscaling.enabled=true,resources.requests.cpu=100m,ingress.enabled=true,ingress.hosts[0].host={name},\
          ingress.hosts[0].paths[0].path=/,ingress.hosts[0].paths[0].pathType=Prefix"
@@ -168,6 +213,7 @@ fn team_publishes_a_chart_under_a_name_that_no_neighbor_can_take() {
     release(&shop, "install", &chart, &values);
     let pod = shop.run("get pods -o jsonpath={.items[0].metadata.name}");
     wait_for_response(&name, &pod);
+    run_chart_test(&platform, &shop);
     eventually_blocking(|| {
         let clusters = team.allot("get clusters");
         if clusters.contains(&format!("http://{name}")) { Ok(()) } else { Err(clusters) }
@@ -255,6 +301,18 @@ fn import_web_server() {
     let script = "busybox hostname | busybox tee /tmp/index.html /tmp/hostname; exec busybox httpd -f -h /tmp";
     let mut command = Command::new(format!("{ROOT}/tests/node/image.sh"));
     output(command.args(["nginx:1.16.0", "/usr/bin/busybox", "sh", "-c", script]), "").expect("the import succeeds");
+}
+
+/// Runs the test of `helm create`, whose Pod looks up a Service and connects at once, without a second attempt.
+fn run_chart_test(platform: &PlatformWithHost, cluster: &Kubectl) {
+    let busybox = node_assets().join("debian/bin/busybox");
+    let wget = platform.home.join("wget");
+    std::fs::copy(&busybox, &wget).expect("a copy");
+    import_image_with(WGET, &busybox, Some(&wget));
+
+    roll_out(cluster, "deployment/coredns -n kube-system");
+    output(cluster.configure(helm::command()).args(["test", "web", "--logs"]), "").expect("the chart's test passes");
+    cluster.run("delete pod web-test-connection");
 }
 
 /// Runs `helm install` or `helm upgrade`, and waits until the release is ready.
