@@ -8,10 +8,10 @@
 mod certificate;
 mod controllers;
 mod domains;
-mod entrance;
 mod ingress;
 mod path_pattern;
 pub(crate) mod route;
+mod route_entrance;
 mod route_fields;
 mod route_status;
 #[cfg(test)]
@@ -30,7 +30,7 @@ use allotment_workloads::{Kind, Object};
 
 pub(crate) use self::controllers::Controllers;
 pub(crate) use self::domains::describe_holder;
-pub(crate) use self::entrance::Entrance;
+pub(crate) use self::route_entrance::Entrance;
 pub(crate) use self::route_status::is_reported_before_copy;
 use super::entries;
 use crate::names::{PASSED_ANNOTATIONS, Source, VirtualCluster};
