@@ -216,6 +216,10 @@ spec:
                 - OIDC
                 nullable: true
                 type: string
+              wakesOnWrite:
+                description: Whether a write with this access wakes a virtual cluster that sleeps until a visit, and keeps it awake. Defaults to true if `secretFormat` is `ArgoCD`, because its syncs wait for healthy Pods, and otherwise to false.
+                nullable: true
+                type: boolean
             type: object
           status:
             description: Observed state of the AccessRequest.
@@ -528,6 +532,10 @@ spec:
                 - OIDC
                 nullable: true
                 type: string
+              wakesOnWrite:
+                description: Whether a write with this access wakes a virtual cluster that sleeps until a visit, and keeps it awake. Defaults to true if `secretFormat` is `ArgoCD`, because its syncs wait for healthy Pods, and otherwise to false.
+                nullable: true
+                type: boolean
             type: object
           status:
             description: Observed state of the AccessRequest.

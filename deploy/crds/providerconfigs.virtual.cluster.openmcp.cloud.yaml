@@ -82,7 +82,7 @@ spec:
                     description: If true, a move does not wait for this host to stop the Pods. If they still run, they run on both hosts.
                     type: boolean
                   interruptJobs:
-                    description: If true, a cluster's Pods stop for `withVolumes` even while a Job runs, whose Pods then fail.
+                    description: If true, a cluster's Pods stop even while a Job runs, whose Pods then fail.
                     type: boolean
                   requestedAt:
                     description: A change of this time repeats the transfers that have failed.
