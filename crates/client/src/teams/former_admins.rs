@@ -12,7 +12,7 @@ use kube::ResourceExt as _;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::members::{is_admin, member_names, roles_of};
+use super::membership::{is_admin, member_names, roles_of};
 
 /// A member who has lost the role `owner` or `admin`.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]

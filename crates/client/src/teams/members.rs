@@ -21,6 +21,7 @@ use crate::calls::scope::post_params;
 use crate::calls::wait::{self, Deadline, WaitStatus};
 use crate::connection::PlatformClient;
 use crate::login::Login;
+use crate::teams::membership::{is, member_names, roles_of};
 use crate::teams::team_list::namespace_of;
 use crate::teams::{blocks, former_admins};
 
@@ -332,23 +333,6 @@ pub(crate) fn longer_names<'a>(names: &'a BTreeSet<String>, short: &str) -> Vec<
     names.iter().filter(|name| name.to_lowercase().ends_with(&suffix)).collect()
 }
 
-pub(crate) fn member_names(project: &Project, kind: SubjectKind) -> BTreeSet<String> {
-    let all = project.spec.members.iter().map(|member| &member.subject).chain(&project.spec.owner);
-    all.filter(|it| it.kind == kind.as_str()).map(|it| it.name.clone()).collect()
-}
-
-/// Returns whether a role manages all clusters of a team, and reads its Secrets.
-pub fn is_admin(role: &str) -> bool {
-    role == Role::Owner.as_str() || role == Role::Admin.as_str()
-}
-
-/// Returns the roles that a Project gives to exactly this user or group.
-pub fn roles_of<'a>(spec: &'a ProjectSpec, subject: &AccessSubject) -> Vec<&'a str> {
-    let listed = spec.members.iter().filter(|member| is(&member.subject, subject)).flat_map(Member::role_names);
-    let owner = spec.owner.iter().filter(|owner| is(owner, subject)).map(|_| "owner");
-    listed.chain(owner).collect::<BTreeSet<_>>().into_iter().collect()
-}
-
 /// Returns the role that a change of a member's role starts from.
 pub fn main_role(roles: &[impl AsRef<str>]) -> Option<&'static str> {
     let mut candidates = LEVELS.into_iter().chain([Role::UserAccessManager.as_str()]);
@@ -374,14 +358,6 @@ fn is_applied(project: &Project) -> bool {
 fn subject_of(subject: &AccessSubject) -> Subject {
     let api_group = Some("rbac.authorization.k8s.io".to_owned());
     Subject { api_group, kind: subject.kind.as_str().to_owned(), name: subject.name.clone(), namespace: None }
-}
-
-/// A ServiceAccount goes by its user name.
-fn is(member: &Subject, subject: &AccessSubject) -> bool {
-    match subject.kind {
-        SubjectKind::User => member.includes(&subject.name, &[]),
-        _ => member.kind == subject.kind.as_str() && member.name == subject.name,
-    }
 }
 
 #[cfg(test)]

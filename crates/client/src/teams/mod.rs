@@ -3,6 +3,7 @@
 pub mod blocks;
 mod former_admins;
 pub mod members;
+pub mod membership;
 pub mod offboarding;
 mod role_change;
 pub mod team_list;

@@ -37,7 +37,8 @@ use crate::calls::errors;
 use crate::calls::scope::Scope;
 use crate::connection::PlatformClient;
 use crate::teams::blocks;
-use crate::teams::members::{Team, complete_name, longer_names, roles_of};
+use crate::teams::members::{Team, complete_name, longer_names};
+use crate::teams::membership::roles_of;
 
 /// The effects of a removal or a demotion. After [`Plan::apply`], the lists say what has happened.
 pub struct Plan {

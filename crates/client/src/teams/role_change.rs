@@ -5,7 +5,8 @@ use allotment_api::tenancy::InvitationState;
 use allotment_api::tenancy::names::team_of_invited;
 use kube::ResourceExt as _;
 
-use crate::teams::members::{RoleChange, find_member, is_admin, roles_of};
+use crate::teams::members::{RoleChange, find_member};
+use crate::teams::membership::{is_admin, roles_of};
 
 impl RoleChange {
     pub fn old_roles(&self) -> Vec<&str> {

@@ -7,7 +7,8 @@ use allotment_client::access::login_server::{Credential, LoginServer, PersonalTa
 use allotment_client::access::own_access::personal_name;
 use allotment_client::access::role_access::RoleAccess;
 use allotment_client::calls::scope::Scope;
-use allotment_client::teams::members::{resolve_for_grant, roles_of};
+use allotment_client::teams::members::resolve_for_grant;
+use allotment_client::teams::membership::roles_of;
 use allotment_client::teams::team_list;
 use allotment_system::env;
 use allotment_views::lifetimes::remaining;

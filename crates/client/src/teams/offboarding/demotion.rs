@@ -17,7 +17,8 @@ use super::leftovers::{self, Fate};
 use super::{Ending, Plan, bindings};
 use crate::calls::scope::Scope;
 use crate::teams::former_admins;
-use crate::teams::members::{Team, find_grantee, is_admin, roles_of};
+use crate::teams::members::{Team, find_grantee};
+use crate::teams::membership::{is_admin, roles_of};
 
 /// The effects of a lower role. [`Team::add`] makes the change itself.
 pub struct Demotion(Plan);

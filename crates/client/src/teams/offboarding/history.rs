@@ -15,7 +15,7 @@ use serde_json::json;
 use super::holdings::Holdings;
 use super::is_blockable;
 use crate::teams::former_admins;
-use crate::teams::members::{is_admin, roles_of};
+use crate::teams::membership::{is_admin, roles_of};
 
 /// UserBlock annotation: the user's [`Privileges`] in each namespace before the block, as JSON.
 const FORMER_PRIVILEGES: &str = "allotment.dev/former-privileges";

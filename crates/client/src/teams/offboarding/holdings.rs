@@ -16,7 +16,7 @@ use serde::de::IgnoredAny;
 use crate::calls::listing::{ListError, PAGE_SIZE};
 use crate::calls::reader::Reader as _;
 use crate::connection::PlatformClient;
-use crate::teams::members::{is_admin, member_names, roles_of};
+use crate::teams::membership::{is_admin, member_names, roles_of};
 use crate::teams::team_list::namespace_of;
 
 pub(super) struct Holdings {

@@ -22,7 +22,8 @@ use super::replacement::{REPLACED_FOR, replace_for};
 use crate::access::{person, revocation, sharing};
 use crate::calls::scope::{Object, Scope};
 use crate::connection::PlatformClient;
-use crate::teams::members::{Team, roles_of};
+use crate::teams::members::Team;
+use crate::teams::membership::roles_of;
 
 /// The annotation of a Secret that has a ServiceAccount's token.
 const ACCOUNT_OF_TOKEN: &str = "kubernetes.io/service-account.name";
