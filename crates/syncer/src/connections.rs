@@ -152,6 +152,7 @@ impl Connection {
             nameservers: nameservers.iter().filter_map(|address| address.parse().ok()).collect(),
             searches: Vec::new(),
             overhead: Default::default(),
+            rejects_new_pods: false,
             shared_services: Vec::new(),
             registry_port: None,
             controllers: Vec::new(),

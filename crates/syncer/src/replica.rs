@@ -38,7 +38,6 @@ use tracing::debug;
 use self::ledger::Ledgers;
 use self::sleep::{Reports, is_awake, is_followed};
 use crate::connections::{Connection, Connections, within_timeout};
-use crate::host::Hosts;
 use crate::host_namespace::HostNamespace;
 use crate::metrics::Metrics;
 use crate::names::{SOURCE_UID, Source, VirtualCluster, digest};
@@ -72,6 +71,13 @@ pub trait Directory: Send + Sync + 'static {
     fn tenant(&self, cluster: &ObjectKey, uid: &str) -> Option<Tenant>;
 }
 
+/// The work that only a leader can do for its replica.
+#[async_trait::async_trait]
+pub(crate) trait LeaderTerm: Send + Sync {
+    /// Lets no cluster with running Pods listen for visits any more, and waits until the hosts have applied that.
+    async fn return_routes(&self);
+}
+
 /// The virtual clusters of one replica.
 pub struct VirtualClusters {
     /// The platform's mark on host objects.
@@ -88,8 +94,8 @@ pub struct VirtualClusters {
     pub(crate) file_shares: allotment_volumes::Shares,
     /// The files of all volumes, in a simulation.
     pub(crate) simulated_contents: OnceLock<Arc<dyn allotment_volumes::Contents>>,
-    /// The hosts of this replica's latest leader term.
-    pub(crate) hosts: Mutex<Weak<Hosts>>,
+    /// This replica's latest leader term.
+    pub(crate) term: Mutex<Option<Weak<dyn LeaderTerm>>>,
     reports: Reports,
     metrics: Metrics,
     server: OnceLock<WeakApiServer>,
@@ -126,7 +132,7 @@ impl VirtualClusters {
             copy_shares: Default::default(),
             file_shares: Default::default(),
             simulated_contents: OnceLock::new(),
-            hosts: Mutex::default(),
+            term: Mutex::default(),
             reports: Reports::default(),
             metrics: Metrics::default(),
             server: OnceLock::new(),
@@ -164,9 +170,9 @@ impl VirtualClusters {
     ///
     /// It takes up to 15 seconds, and returns at once if no such route leads to the listener for visits.
     pub async fn return_routes(&self) {
-        let hosts = self.hosts.lock().ignore_poison().upgrade();
-        if let Some(hosts) = hosts {
-            hosts.return_routes().await;
+        let term = self.term.lock().ignore_poison().as_ref().and_then(Weak::upgrade);
+        if let Some(term) = term {
+            term.return_routes().await;
         }
     }
 

@@ -163,7 +163,7 @@ impl Hosts {
     }
 
     pub(crate) fn start(self: &Arc<Self>, snapshot_drains: Arc<dyn Reconcile>) {
-        *self.leader.replica.hosts.lock().ignore_poison() = Arc::downgrade(self);
+        *self.leader.replica.term.lock().ignore_poison() = Some(Arc::<Self>::downgrade(self));
         self.tasks.spawn(run_controller(snapshot_drains, self.snapshot_queue.clone(), MAX_CONCURRENCY));
         self.tasks.spawn(run_controller(self.clone(), self.queue.clone(), MAX_CONCURRENCY));
         self.tasks.spawn(self.leader.replica.clone().report_team_usage(self.leader.platform.clone()));
@@ -544,6 +544,7 @@ impl Reconcile for Hosts {
                 let mut inputs = inputs(status.nameservers());
                 inputs.wiring.searches.clone_from(&status.searches);
                 inputs.wiring.overhead.clone_from(&status.overhead);
+                inputs.wiring.rejects_new_pods = status.rejects_new_pods;
                 inputs.wiring.shared_services = shared_services;
                 inputs.wiring.registry_port = registry_port;
                 inputs.wiring.controllers = controllers;

@@ -67,11 +67,13 @@ done
 "#;
 const TARGET_SCRIPT: &str = "busybox httpd -p 8081; busybox httpd -p 8082; exec busybox httpd -f -p 8080";
 /// Writes one line for each finding. `nslookup` names a server once it has responded, also to a name that cannot exist.
-/// A connection to the port for visits counts only once the policy applies.
+/// A connection to the port for visits counts only once the policy applies. A plugin that refuses a denied query, instead
+/// of dropping it, does the same to a Pod that it does not know yet.
 const CLIENT_SCRIPT: &str = r#"
 connects() { busybox nc -w 1 "$1" "$2" < /dev/null > /dev/null 2>&1; }
 is_denied() { ! connects "$1" "$2"; }
 resolves() { busybox nslookup -type=a -timeout=2 probe.invalid. 2> /dev/null | busybox grep -q '^Server:'; }
+is_refused() { busybox nslookup -type=a -timeout=1 probe.invalid. "$1" 2>&1 | busybox grep -q refused; }
 soon() {
   end=$((`busybox date +%s` + POLICY_TIMEOUT))
   until "$@"; do
@@ -83,7 +85,7 @@ can_visit() { [ -n "$VISIT_PORT" ] && connects "$PLATFORM_IP" "$VISIT_PORT"; }
 {
   soon connects "$PLATFORM_IP" "$PLATFORM_PORT" && echo platform &
   soon connects "$TARGET" 8080 && echo open
-  soon is_denied "$TARGET" 8081 && echo ingress &
+  soon is_denied "$TARGET" 8081 && echo ingress && is_refused "$TARGET" && echo rejects-new-pods &
   soon is_denied "$TARGET" 8082 && echo egress && resolves && echo dns &
   resolves && echo early-dns &
   can_visit && soon is_denied "$TARGET" 8082 && can_visit && echo visits-open &

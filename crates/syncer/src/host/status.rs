@@ -67,6 +67,7 @@ pub(super) struct Builder {
     /// The search domains of the nodes, which the status does not have.
     pub(super) searches: Vec<String>,
     pub(super) overhead: Overhead,
+    pub(super) rejects_new_pods: bool,
     status: HostStatus,
     generation: Option<i64>,
     now: Timestamp,
@@ -80,6 +81,7 @@ impl Builder {
             starting: None,
             searches: Vec::new(),
             overhead: Overhead::new(),
+            rejects_new_pods: false,
             status: config.status.clone().unwrap_or_default(),
             generation: config.metadata.generation,
             now,
@@ -130,6 +132,7 @@ impl Builder {
             self.status.nameservers = findings.nameservers.iter().map(ToString::to_string).collect();
             self.searches.clone_from(&findings.searches);
             self.overhead.clone_from(&findings.overhead);
+            self.rejects_new_pods = findings.rejects_new_pods;
         }
         let (dns, limits) = findings.clone().map(|it| (it.dns, it.limits)).unwrap_or_default();
         self.set_optional(HostCondition::Dns, dns, "a Pod on the host got a response from the nodes' DNS server");

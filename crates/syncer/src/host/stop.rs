@@ -5,11 +5,13 @@ use std::time::Duration;
 use allotment_controllers::Controllers;
 use allotment_lifecycle::{Phase, ROUTE_DELAY, Record};
 use allotment_machinery::sync::IgnorePoison as _;
+use allotment_macros::async_impl;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 use super::Hosts;
 use crate::names::VirtualCluster;
+use crate::replica::LeaderTerm;
 
 /// With [`ROUTE_DELAY`], this takes half of the 30 seconds that a Pod has to stop.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -21,8 +23,20 @@ impl Hosts {
         self.state.lock().ignore_poison().is_stopping
     }
 
-    /// Lets no cluster with running Pods listen for visits any more, and waits until the hosts have applied that.
-    pub(crate) async fn return_routes(&self) {
+    fn needs_listener_while_awake(&self, controllers: &Controllers, cluster: &VirtualCluster) -> bool {
+        let Some(record) = controllers.cluster(&cluster.key).and_then(|it| Record::of(&it).ok()) else { return false };
+        if record.phase() != Phase::Awake {
+            return false;
+        }
+
+        let routes = self.syncer(&cluster.host).map(|syncer| syncer.published_routes(cluster)).unwrap_or_default();
+        record.listening_since().is_some() || routes.iter().any(|route| route.leads_to_listener)
+    }
+}
+
+#[async_impl]
+impl LeaderTerm for Hosts {
+    async fn return_routes(&self) {
         let has_term_ended = self.tasks.stopping().is_cancelled();
         let Some(controllers) = self.leader.controllers().filter(|_| !has_term_ended) else { return };
 
@@ -49,15 +63,5 @@ impl Hosts {
 
         // The listener answers until the ingress controllers have applied the routes.
         sleep(ROUTE_DELAY).await;
-    }
-
-    fn needs_listener_while_awake(&self, controllers: &Controllers, cluster: &VirtualCluster) -> bool {
-        let Some(record) = controllers.cluster(&cluster.key).and_then(|it| Record::of(&it).ok()) else { return false };
-        if record.phase() != Phase::Awake {
-            return false;
-        }
-
-        let routes = self.syncer(&cluster.host).map(|syncer| syncer.published_routes(cluster)).unwrap_or_default();
-        record.listening_since().is_some() || routes.iter().any(|route| route.leads_to_listener)
     }
 }

@@ -167,7 +167,7 @@ impl Scope<'_> {
         if copy.is_none() && is_new {
             return Ok(Next::After(EARLY_EVENT_INTERVAL));
         }
-        // The tenant does not see the init container that writes /etc/hosts, unless it fails.
+        // The tenant does not see the init container that the syncer adds, unless it fails.
         let is_hidden =
             event.text("type") == "Normal" && about.text("fieldPath").ends_with(&format!("{{{HOSTS_NAME}}}"));
         let copy = if is_hidden { None } else { copy };

@@ -253,7 +253,14 @@ impl Scope<'_> {
         let api_server = self.prepare().await?;
         let dns = self.prepare_dns().await?;
         let services = if has_new_containers { self.addressed_services(pod.namespace()).await? } else { Vec::new() };
-        let network = Network { api_server, dns, services: &services, searches: &self.syncer.wiring.searches };
+        let wiring = &self.syncer.wiring;
+        let network = Network {
+            api_server,
+            dns,
+            services: &services,
+            searches: &wiring.searches,
+            rejects_new_pods: wiring.rejects_new_pods,
+        };
         let namespace = self.host.cached(Kind::Namespace, &self.cluster.namespace);
         let namespace =
             &namespace.ok_or_else(|| ReconcileError::other("the cluster's namespace on the host is gone"))?;

@@ -12,11 +12,16 @@ use super::pod::{CONTAINER_LISTS, Inputs, resources, unprivileged};
 use crate::names::Source;
 use crate::views::{Container, Pod, Service, ServicePort};
 
-/// The name of the init container that waits for `/etc/hosts`, and of its volume.
+/// The name of the init container that waits for `/etc/hosts` and for the network, and of its volume.
 pub(crate) const HOSTS_NAME: &str = "allot-hosts";
 const HOSTS_PATH: &str = "/etc/hosts";
-const HOSTS_SCRIPT: &str =
-    r#"trap 'exit 1' TERM; until busybox grep -q "^$IP[[:space:]]" /allot/hosts; do busybox usleep 50000; done"#;
+const HOSTS_SCRIPT: &str = r#"until busybox grep -q "^$IP[[:space:]]" /allot/hosts; do busybox usleep 50000; done"#;
+/// Waits until CoreDNS admits the Pod. It gives up after ten seconds, because a tenant can remove CoreDNS or deny it.
+const NETWORK_SCRIPT: &str = r#"end=$((`busybox date +%s` + 10))
+until busybox nc -w 1 "$DNS" 53 < /dev/null > /dev/null 2>&1; do
+  [ `busybox date +%s` -lt $end ] || break
+  busybox usleep 100000
+done"#;
 /// Annotation on a host Pod: the text of its `/etc/hosts`.
 const HOSTS_FILE: &str = "virtual.allotment.dev/hosts";
 /// The start of every file that the kubelet writes.
@@ -51,6 +56,8 @@ pub(crate) struct Network<'a> {
     pub(crate) services: &'a [Object],
     /// The search domains of the host's nodes.
     pub(crate) searches: &'a [String],
+    /// Whether the cluster's Pods reject a new one until the host's network plugin knows it.
+    pub(crate) rejects_new_pods: bool,
 }
 
 pub(super) fn apply(pod: &Object, spec: &mut Value, inputs: &Inputs<'_>) -> Result<(), TooManyVariables> {
@@ -84,7 +91,12 @@ pub(super) fn apply(pod: &Object, spec: &mut Value, inputs: &Inputs<'_>) -> Resu
         spec.set("hostnameOverride", name);
     }
     if has_subdomain(pod) {
-        mount_hosts_file(spec, inputs);
+        mount_hosts_file(spec);
+    }
+    if let Some(mut waiter) = render_waiter(pod, network) {
+        waiter.set("image", inputs.settings.busybox_image.as_str());
+        resources::model_on(&mut waiter, spec.list("containers").first().unwrap_or(&Value::Null), inputs.rules);
+        spec.set("initContainers", [&[waiter], spec.list("initContainers")].concat());
     }
     Ok(())
 }
@@ -108,11 +120,15 @@ fn hostname(pod: &Object) -> &str {
     name.get(..MAX_HOSTNAME).unwrap_or(name).trim_end_matches(['-', '.'])
 }
 
+fn uses_cluster_dns(pod: &Object) -> bool {
+    !matches!(Pod(pod).dns_policy(), "Default" | "None")
+}
+
 fn set_dns(pod: &Object, spec: &mut Value, network: &Network<'_>) {
     let policy = Pod(pod).dns_policy();
     let mut config = Pod(pod).dns_config().clone();
-    // These policies do not use a cluster's DNS, so they mean the same on the host.
-    if matches!(policy, "Default" | "None") {
+    // Such a policy means the same on the host.
+    if !uses_cluster_dns(pod) {
         spec.set("dnsPolicy", policy);
         return spec.set("dnsConfig", config);
     }
@@ -138,7 +154,7 @@ fn set_dns(pod: &Object, spec: &mut Value, network: &Network<'_>) {
 ///
 /// The file comes from an annotation, because `kubectl drain` refuses a Pod with an `emptyDir`. The syncer can write it
 /// only once the Pod has an address, so an init container waits for it.
-fn mount_hosts_file(spec: &mut Value, inputs: &Inputs<'_>) {
+fn mount_hosts_file(spec: &mut Value) {
     for list in ["initContainers", "containers"] {
         for container in items_mut(spec, list) {
             if !Container(container).has_mount_at(HOSTS_PATH) {
@@ -147,19 +163,34 @@ fn mount_hosts_file(spec: &mut Value, inputs: &Inputs<'_>) {
             }
         }
     }
-    let mut waiter = json!({
-        "name": HOSTS_NAME,
-        "image": (inputs.settings.busybox_image.as_str()),
-        "command": ["busybox", "sh", "-c", HOSTS_SCRIPT],
-        "env": [{"name": "IP", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}}],
-        "securityContext": (unprivileged()),
-        "volumeMounts": [{"name": HOSTS_NAME, "mountPath": "/allot"}],
-    });
-    resources::model_on(&mut waiter, spec.list("containers").first().unwrap_or(&Value::Null), inputs.rules);
-    spec.set("initContainers", [&[waiter], spec.list("initContainers")].concat());
     let file = json!({"path": "hosts", "fieldRef": {"fieldPath": (format!("metadata.annotations['{HOSTS_FILE}']"))}});
     let volume = json!({"name": HOSTS_NAME, "downwardAPI": {"items": [file]}});
     spec.set("volumes", [spec.list("volumes"), &[volume]].concat());
+}
+
+/// Returns the init container that delays a Pod until it finds what it would find on the host, if it needs one.
+fn render_waiter(pod: &Object, network: &Network<'_>) -> Option<Value> {
+    let awaits_network = network.rejects_new_pods && uses_cluster_dns(pod);
+    if !has_subdomain(pod) && !awaits_network {
+        return None;
+    }
+
+    let mut waiter = json!({"name": HOSTS_NAME, "securityContext": (unprivileged())});
+    let mut script = vec!["trap 'exit 1' TERM"];
+    let mut variables = Vec::new();
+    if has_subdomain(pod) {
+        script.push(HOSTS_SCRIPT);
+        variables.push(json!({"name": "IP", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}}));
+        waiter.set("volumeMounts", vec![json!({"name": HOSTS_NAME, "mountPath": "/allot"})]);
+    }
+    if awaits_network {
+        script.push(NETWORK_SCRIPT);
+        variables.push(json!({"name": "DNS", "value": (network.dns.to_string())}));
+    }
+
+    waiter.set("command", json!(["busybox", "sh", "-c", (script.join("\n"))]));
+    waiter.set("env", variables);
+    Some(waiter)
 }
 
 /// Adds the hosts file to the desired state of `copy`, if it needs one and has an address.
@@ -251,4 +282,29 @@ fn variables_of<'a>(
 pub(crate) fn api_address(copy: &Object) -> Option<IpAddr> {
     let is_api_server = |alias: &&Value| alias.list("hostnames").iter().map(|name| name.text("")).eq(API_SERVER_NAMES);
     Pod(copy).host_aliases().iter().rfind(is_api_server)?.text("ip").parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::translate::tests::object;
+
+    #[test]
+    fn pod_waits_for_the_network_only_if_the_host_would_reject_its_lookups() {
+        for (spec, rejects_new_pods, expected) in [
+            ("dnsPolicy: ClusterFirst", false, None),
+            ("dnsPolicy: ClusterFirst", true, Some("DNS")),
+            ("dnsPolicy: Default", true, None),
+            ("subdomain: db", false, Some("IP")),
+            ("subdomain: db", true, Some("IP DNS")),
+        ] {
+            let address = IpAddr::from([10, 96, 0, 8]);
+            let network = Network { api_server: address, dns: address, services: &[], searches: &[], rejects_new_pods };
+
+            let waiter = render_waiter(&object(Kind::Pod, &format!("spec: {{{spec}}}")), &network);
+
+            let inputs = waiter.map(|it| Vec::from_iter(it.list("env").iter().map(|it| it.text("name"))).join(" "));
+            assert_eq!(inputs.as_deref(), expected, "{spec}, {rejects_new_pods}");
+        }
+    }
 }

@@ -38,6 +38,8 @@ pub(crate) struct Wiring {
     /// The search domains of the nodes. Only the leader knows them, and the fields below.
     pub(crate) searches: Vec<String>,
     pub(crate) overhead: Overhead,
+    /// Whether the network plugin rejects a new Pod's connections until it has written its rules.
+    pub(crate) rejects_new_pods: bool,
     pub(crate) shared_services: Vec<SharedBackend>,
     /// The port of `localhost` at which the owner's registry serves the clusters now.
     pub(crate) registry_port: Option<u16>,

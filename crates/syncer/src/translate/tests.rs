@@ -38,6 +38,7 @@ pub(crate) fn wiring() -> Wiring {
         nameservers: Vec::new(),
         searches: Vec::new(),
         overhead: Default::default(),
+        rejects_new_pods: false,
         shared_services: Vec::new(),
         registry_port: None,
         controllers: Vec::new(),
@@ -72,7 +73,13 @@ pub(super) fn render(
     rules: &HostRules,
 ) -> Result<Value, TooManyVariables> {
     let searches = &["cluster.local".to_owned(), "lan".to_owned()];
-    let network = Network { api_server: [10, 96, 0, 7].into(), dns: [10, 96, 0, 8].into(), services, searches };
+    let network = Network {
+        api_server: [10, 96, 0, 7].into(),
+        dns: [10, 96, 0, 8].into(),
+        services,
+        searches,
+        rejects_new_pods: false,
+    };
     let namespace = &Object::new(json!({"metadata": {"name": (cluster().namespace), "uid": "namespace-uid"}}));
     Ok(strict(Kind::Pod, host_pod(pod, &Inputs { cluster: &cluster(), settings, network, namespace, rules })?))
 }

@@ -33,6 +33,7 @@ fn pods_reach_only_their_own_cluster() {
     wait_for_connection(&first, "deployment/web", "kubernetes.default.svc.cluster.local 443", true);
     wait_for_connection(&first, "deployment/web", HOST_API, false);
     assert_eq!(platform.wait_for_host("NetworkIsolated", "True"), isolated_since);
+    connect_from_a_new_pod(&second);
 
     platform.configure_host(r#"{"ingress":{"classes":["public"],"domain":"example.com","namespaces":["ingress"]}}"#);
     let (ingress, bystander) = (Kubectl::at("ingress"), Kubectl::at("bystander"));
@@ -57,6 +58,14 @@ fn pods_reach_only_their_own_cluster() {
 
     bystander.run("delete namespaces ingress bystander --wait=false");
     platform.delete_clusters(&["first", "second"]);
+}
+
+/// Runs a Pod that looks up a Service and connects at once, without a second attempt, as a hook does.
+fn connect_from_a_new_pod(cluster: &Kubectl) {
+    cluster.run(&format!("run once --image={BUSYBOX} --restart=Never -- wget -qO- http://web/hostname"));
+    let phase = "get pod once -o jsonpath={.status.phase}";
+    cluster.wait_until(phase, "", |phase| ["Succeeded", "Failed"].contains(&phase));
+    assert_eq!(cluster.run(phase), "Succeeded", "{}", cluster.run("logs once"));
 }
 
 /// Runs a probe whose Pods get their policies late, as on a busy host.

@@ -17,6 +17,8 @@ pub(super) const PLATFORM_ON_NODE: &str = "platform-on-node";
 /// The start of a line about a limit that the host has lowered, and the line that says that it has lowered none.
 const LOWERED: &str = "lowered ";
 const LIMITS_KEPT: &str = "limits-kept";
+/// The line that says that the network plugin has refused a denied DNS query.
+const REJECTS_NEW_PODS: &str = "rejects-new-pods";
 /// The start of a line with one resource of a Pod's overhead.
 const OVERHEAD: &str = "overhead ";
 
@@ -31,6 +33,8 @@ pub(crate) struct Findings {
     pub(crate) nameservers: Vec<IpAddr>,
     pub(crate) searches: Vec<String>,
     pub(crate) overhead: Overhead,
+    /// Whether the network plugin rejects a new Pod's connections until it has written its rules, as kube-router does.
+    pub(crate) rejects_new_pods: bool,
 }
 
 pub(crate) fn interpret(report: &str, platform: SocketAddr) -> Findings {
@@ -68,6 +72,7 @@ pub(crate) fn interpret(report: &str, platform: SocketAddr) -> Findings {
         nameservers,
         searches: domains.map(str::to_owned).collect(),
         overhead: read_overhead(report),
+        rejects_new_pods: has(REJECTS_NEW_PODS),
     }
 }
 
