@@ -41,8 +41,8 @@ pub(super) struct Report {
     passed: usize,
     /// Tests, with the reasons.
     failed: Vec<(String, String)>,
-    /// The last lines of each failed job.
-    endings: Vec<String>,
+    /// The lines of each failed job that most likely say why.
+    excerpts: Vec<String>,
     skipped: Vec<(String, String)>,
     /// The starts of the reasons for which a test may be skipped, on a line each.
     expected_skips: String,
@@ -84,9 +84,9 @@ impl Report {
         self.finished_jobs += 1;
         let progress = format!("[{}/{}] {}", self.finished_jobs, self.jobs, job.name);
         if self.failed.len() > failed_before {
-            let heading = format!("FAILED {progress} {failure}. The end of {}:", finished.log.display());
-            eprintln!("{heading}\n{}\n", last_lines(output, MAX_OUTPUT_LINES));
-            self.endings.push(format!("{heading}\n{}", last_lines(output, MAX_SUMMARY_LINES)));
+            let heading = format!("FAILED {progress} {failure}");
+            eprintln!("{heading}. The end of {}:\n{}\n", finished.log.display(), last_lines(output, MAX_OUTPUT_LINES));
+            self.excerpts.push(format!("{heading}:\n{}", excerpt(output)));
         } else if *wall >= SLOW_JOB {
             eprintln!("    {progress}: {wall:.0?}");
         }
@@ -141,8 +141,8 @@ impl Report {
         for (test, reason) in &self.failed {
             eprintln!("failed: {test}: {reason}");
         }
-        for ending in &self.endings {
-            eprintln!("{ending}");
+        for excerpt in &self.excerpts {
+            eprintln!("{excerpt}");
         }
         eprintln!("{} passed, {} failed, {} skipped", self.passed, self.failed.len(), self.skipped.len());
         self.failed.is_empty()
@@ -152,6 +152,13 @@ impl Report {
 fn last_lines(output: &str, count: usize) -> String {
     let lines: Vec<&str> = output.lines().collect();
     lines[lines.len().saturating_sub(count)..].join("\n")
+}
+
+/// Returns the first panic, which a backtrace would push out of the last lines. Without one, it returns those.
+fn excerpt(output: &str) -> String {
+    let from_panic = output.lines().skip_while(|line| !line.contains(" panicked at "));
+    let lines: Vec<&str> = from_panic.take(MAX_SUMMARY_LINES).collect();
+    if lines.is_empty() { last_lines(output, MAX_SUMMARY_LINES) } else { lines.join("\n") }
 }
 
 /// Returns the Rust test that was running when its process ended.
@@ -225,6 +232,14 @@ mod tests {
         check(false, &format!("[postponed] m::b: why{first_failed}"), [Failed, Postponed]);
         check(true, "", [Failed, Failed]);
         check(false, ok, [Failed, Failed]);
+    }
+
+    #[test]
+    fn summary_shows_the_panic_or_else_the_end() {
+        let frames = "  1: a frame\n".repeat(40);
+        let panic = "thread 'a' panicked at a.rs:1:1:\nthe cause\n";
+        assert!(excerpt(&format!("a log\n{panic}{frames}")).starts_with(panic));
+        assert!(excerpt(&format!("{frames}the cause")).ends_with("the cause"));
     }
 
     #[test]
