@@ -76,7 +76,7 @@ pub(crate) async fn run(binary: &Path) -> Result<()> {
         let invitation = allot(&format!("invite leaver{number} --team shop {operator}"))?;
         allot("logout --yes")?;
         allot(invitation.trim_start_matches("allot"))?;
-        let kubeconfig = Kubeconfig::from_yaml(&allot("create cluster last --static --write-kubeconfig=-")?)?;
+        let kubeconfig = Kubeconfig::from_yaml(&allot("connect cluster last --static --write-kubeconfig=-")?)?;
         let cluster = client(kubeconfig).await?;
         fetch(&cluster, CONFIG_MAPS_PATH).await?;
         let started = Instant::now();
