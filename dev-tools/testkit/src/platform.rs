@@ -11,8 +11,6 @@ use tokio::time::{Instant, sleep};
 
 /// Shorter than the pauses of `eventually`, because most tests start a server, and these checks cost almost nothing.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
-/// The sandboxes of test nodes have a higher CPU weight, so a start beside two of them can take more than a minute.
-const START_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Returns a command that finds its kubeconfigs and data in `home`, and not among the user's files.
 pub fn isolated(program: impl AsRef<OsStr>, home: &Path) -> Command {
@@ -37,7 +35,7 @@ impl Server {
         let started = Instant::now();
         while !pid_file.exists() {
             server.assert_running();
-            assert!(started.elapsed() < START_TIMEOUT, "allot is not ready: {}", server.log());
+            assert!(started.elapsed() < TIMEOUT, "allot is not ready: {}", server.log());
             sleep(POLL_INTERVAL).await;
         }
         server
