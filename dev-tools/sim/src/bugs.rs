@@ -20,6 +20,7 @@ const CLUSTERS: &str = "clusters.cluster.openmcp.cloud";
 const GRANTS: &str = "clusterrequestgrants.cluster.openmcp.cloud";
 const REQUESTS: &str = "clusterrequests.cluster.openmcp.cloud";
 const ACCESS: &str = "accessrequests.cluster.openmcp.cloud";
+const HOSTS: &str = "providerconfigs.virtual.cluster.openmcp.cloud";
 const PRIVATE_PROFILES: &str = "privatecloudprofiles.core.gardener.cloud";
 const PROJECTS: &str = "projects.core.gardener.cloud";
 const PURPOSES: &str = "purposes.cluster.openmcp.cloud";
@@ -64,6 +65,8 @@ pub enum Bug {
     GraceSkipped,
     /// A Pod that is marked as stopping is stored as failed.
     PodFailedEarly,
+    /// A host that withdraws its owner's freedoms is stored as serving tenants.
+    WithdrawalUnawaited,
 }
 
 impl Bug {
@@ -163,6 +166,10 @@ impl InjectedBug {
             }
             (Bug::PodFailedEarly, Write::Put { key, expect, body }) if is_resource(&key, "pods") => {
                 let body = altered(&body.bytes, fail_if_stopping);
+                memory.commit(Write::Put { key, expect, body }).await
+            }
+            (Bug::WithdrawalUnawaited, Write::Put { key, expect, body }) if is_resource(&key, HOSTS) => {
+                let body = altered(&body.bytes, finish_withdrawal);
                 memory.commit(Write::Put { key, expect, body }).await
             }
             (_, write) => memory.commit(write).await,
@@ -320,6 +327,18 @@ fn forget_released(object: &mut Map) {
 fn admit_another_tenant(spec: &mut Map) {
     if let Some(max) = spec.get("maxTenants").and_then(Value::as_i64) {
         spec.insert("maxTenants", max + 1);
+    }
+}
+
+fn finish_withdrawal(host: &mut Map) {
+    let Some(Value::Array(conditions)) = host.object_mut("status").and_then(|it| it.get_mut("conditions")) else {
+        return;
+    };
+    for condition in conditions.iter_mut().filter_map(Value::as_object_mut) {
+        if condition.get("reason").and_then(Value::as_str) == Some("Withdrawing") {
+            condition.insert("status", "True");
+            condition.insert("reason", "ServesTenants");
+        }
     }
 }
 

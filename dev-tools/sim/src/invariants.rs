@@ -109,6 +109,7 @@ impl Observer for InvariantChecker {
             ObservedWrite::Object(event) => {
                 let mut violations = Vec::new();
                 check_write(&mut report.model, event, now, &mut violations);
+                lifecycle::check_freedoms(&mut report.model, event, &mut violations);
                 report
                     .violations
                     .extend(violations.into_iter().map(|text| format!("at revision {}: {text}", event.revision)));

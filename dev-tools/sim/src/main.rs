@@ -8,7 +8,7 @@ use allotment_sim::{
     Bug, Case, LifecycleBug, Outcome, Script, Sweep, SyncerBug, simulate, simulate_catalog, simulate_chain,
     simulate_lifecycle, simulate_placement, simulate_virtual,
 };
-use clap::{Parser, ValueEnum};
+use clap::{Args, Parser, ValueEnum};
 
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
@@ -35,14 +35,16 @@ enum Command {
         #[arg(long)]
         no_shorten: bool,
     },
-    /// Run one seed after another for some time, and stop at the first that fails
+    /// Run one seed after another until a limit, and stop at the first that fails
     Search {
         scenario: Scenario,
         #[arg(long, default_value = "1")]
         first: u64,
-        /// The time after which no further seed starts
-        #[arg(long)]
-        seconds: u64,
+        /// The number of seeds to leave out at the start, because other searches check them
+        #[arg(long, default_value = "0")]
+        skip: u64,
+        #[command(flatten)]
+        limit: Limit,
     },
     /// Print the trace and the violations of a short script of the life cycle
     Case {
@@ -59,6 +61,18 @@ enum Command {
         #[arg(long, default_value = "1")]
         step: std::num::NonZeroUsize,
     },
+}
+
+/// The end of a search.
+#[derive(Clone, Copy, Args)]
+#[group(required = true, multiple = false)]
+struct Limit {
+    /// The time after which no further seed starts
+    #[arg(long)]
+    seconds: Option<u64>,
+    /// The number of seeds to check
+    #[arg(long)]
+    seeds: Option<u64>,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -79,7 +93,7 @@ fn main() -> ExitCode {
         Command::Check { scenario, first, last, step, no_shorten } => {
             check(scenario, (first..=last).step_by(step.get()).collect(), !no_shorten)
         }
-        Command::Search { scenario, first, seconds } => search(scenario, first, Duration::from_secs(seconds)),
+        Command::Search { scenario, first, skip, limit } => search(scenario, first + skip, limit),
         Command::Case { name, bug } => case(&name, bug.as_deref()),
         Command::Sweep { name, step } => sweep(&name, step.get()),
     };
@@ -126,7 +140,7 @@ fn passes(scenario: Scenario, seed: u64) -> bool {
     result.inspect_err(|message| eprintln!("seed {seed}: {message}")).is_ok()
 }
 
-fn search(scenario: Scenario, first: u64, budget: Duration) -> Result<(), String> {
+fn search(scenario: Scenario, first: u64, limit: Limit) -> Result<(), String> {
     let started = Instant::now();
     let mut seed = first;
     loop {
@@ -135,7 +149,10 @@ fn search(scenario: Scenario, first: u64, budget: Duration) -> Result<(), String
                 "seed {seed} failed; reproduce it with the command `trace`, or shorten it with `check`"
             ));
         }
-        if started.elapsed() >= budget {
+
+        let is_out_of_time = limit.seconds.is_some_and(|seconds| started.elapsed() >= Duration::from_secs(seconds));
+        let has_enough_seeds = limit.seeds.is_some_and(|seeds| seed + 1 >= first + seeds);
+        if is_out_of_time || has_enough_seeds {
             println!("the invariants hold for the seeds {first} to {seed}");
             return Ok(());
         }

@@ -29,11 +29,15 @@ pub enum LifecycleBug {
     HeldClaimDeleted,
     /// A claim passes its verification from the kernel's cache, although its disk has failed to write.
     FlushUnchecked,
+    /// The owner's host reports a withdrawal as finished when it starts.
+    WithdrawalUnawaited,
+    /// The NetworkPolicies on the owner's host keep their rules for the machine.
+    MachineLeftOpen,
 }
 
 impl LifecycleBug {
     /// All bugs.
-    pub const ALL: [LifecycleBug; 11] = [
+    pub const ALL: [LifecycleBug; 13] = [
         LifecycleBug::VolumeHistoryLost,
         LifecycleBug::QuotaIgnored,
         LifecycleBug::DefaultsUncounted,
@@ -45,6 +49,8 @@ impl LifecycleBug {
         LifecycleBug::ArchiveOfOtherTeam,
         LifecycleBug::HeldClaimDeleted,
         LifecycleBug::FlushUnchecked,
+        LifecycleBug::WithdrawalUnawaited,
+        LifecycleBug::MachineLeftOpen,
     ];
 
     /// Returns a case that shows the bug, and a part of the violation.
@@ -61,6 +67,8 @@ impl LifecycleBug {
             LifecycleBug::ArchiveOfOtherTeam => (Case::SnapshotsOfTwoTeams, "mounts the data of garden-blog"),
             LifecycleBug::HeldClaimDeleted => (Case::DeletedClaim, "was deleted although Pod db-0 holds it"),
             LifecycleBug::FlushUnchecked => (Case::FailingDisk, "mounts files that its disk has failed to write"),
+            LifecycleBug::WithdrawalUnawaited => (Case::OpeningDuringOutage, "still uses the freedom host-names"),
+            LifecycleBug::MachineLeftOpen => (Case::OpeningDuringOutage, "still uses the freedom machine"),
         }
     }
 
@@ -71,8 +79,9 @@ impl LifecycleBug {
             LifecycleBug::DefaultsUncounted => Some(Bug::CpuQuotaIgnored),
             LifecycleBug::GraceSkipped => Some(Bug::GraceSkipped),
             LifecycleBug::PodFailedEarly => Some(Bug::PodFailedEarly),
+            LifecycleBug::WithdrawalUnawaited => Some(Bug::WithdrawalUnawaited),
             LifecycleBug::VolumeHistoryLost | LifecycleBug::RestoreUnnoticed => None,
-            LifecycleBug::HeldClaimDeleted | LifecycleBug::FlushUnchecked => None,
+            LifecycleBug::HeldClaimDeleted | LifecycleBug::FlushUnchecked | LifecycleBug::MachineLeftOpen => None,
             LifecycleBug::VerificationSkipped | LifecycleBug::ArchiveOutdated | LifecycleBug::ArchiveOfOtherTeam => {
                 None
             }
@@ -83,6 +92,7 @@ impl LifecycleBug {
         match self {
             LifecycleBug::VolumeHistoryLost => Some(SyncerBug::VolumeHistoryLost),
             LifecycleBug::HeldClaimDeleted => Some(SyncerBug::HeldClaimDeleted),
+            LifecycleBug::MachineLeftOpen => Some(SyncerBug::PolicyKept),
             _ => None,
         }
     }

@@ -63,6 +63,8 @@ pub enum Case {
     MoveOntoNewerData,
     /// A backup from the middle of a move takes over, after the database has gone on on its first host.
     RestoreDuringMove,
+    /// A backup from the middle of a move takes over, after that move has finished.
+    RestoreDuringFinishedMove,
     /// A snapshot is requested of a cluster whose claim has lost its volume.
     SnapshotOfLostVolume,
     /// One team exports a snapshot, and the other imports and copies it.
@@ -77,11 +79,17 @@ pub enum Case {
     ForbiddenVisits,
     /// The statuses of a sleeping preview are wiped, and it gets a copy that starts asleep.
     CopyOfPreview,
+    /// A member joins while the owner's host is disconnected, and the platform crashes during the withdrawal.
+    OpeningDuringOutage,
+    /// The owner's host opens while one cluster sleeps and another has left it. Both then run there again.
+    ReturnToOpenedHost,
+    /// A backup from before the owner's host was opened takes over, and the member joins again.
+    RestoreBeforeOpening,
 }
 
 impl Case {
     /// All cases.
-    pub const ALL: [Case; 31] = [
+    pub const ALL: [Case; 35] = [
         Case::MoveBack,
         Case::OlderVolumeAccepted,
         Case::RestoreBeforeMove,
@@ -106,6 +114,7 @@ impl Case {
         Case::DeletionDuringCopy,
         Case::MoveOntoNewerData,
         Case::RestoreDuringMove,
+        Case::RestoreDuringFinishedMove,
         Case::SnapshotOfLostVolume,
         Case::FileForOtherTeam,
         Case::VisitAfterDeploy,
@@ -113,6 +122,9 @@ impl Case {
         Case::PreviewMovesAndReturns,
         Case::ForbiddenVisits,
         Case::CopyOfPreview,
+        Case::OpeningDuringOutage,
+        Case::ReturnToOpenedHost,
+        Case::RestoreBeforeOpening,
     ];
 
     /// Returns the steps. The cluster starts on the first host.
@@ -131,6 +143,7 @@ impl Case {
         let visit = Visit(DEV, Visitor::Program);
         let asleep = Await(Goal::Asleep(DEV));
         let serving = Await(Goal::Serving(DEV));
+        let free = Await(Goal::Freedoms(DEV));
         let steps: &[Step] = match self {
             Case::MoveBack => &[leave, SETTLE, Drain(second, Consent::EMPTY), SETTLE, Expect(DEV, second)],
             Case::OlderVolumeAccepted => {
@@ -308,6 +321,18 @@ impl Case {
             Case::RestoreDuringMove => {
                 &[move_away, half_filled, Backup, CancelMove(DEV), stayed, Restore, TakeOver, SETTLE, SETTLE]
             }
+            Case::RestoreDuringFinishedMove => &[
+                move_away,
+                half_filled,
+                Backup,
+                moved,
+                Restore,
+                TakeOver,
+                // The takeover and the transfer must not wait for each other until a timeout.
+                SETTLE,
+                ExpectEvent(DEV, "OlderVolume"),
+                Expect(DEV, first),
+            ],
             Case::VisitAfterDeploy => &[
                 asleep,
                 UNVISITED,
@@ -366,14 +391,61 @@ impl Case {
                 Visit(COPY, Visitor::Browser),
                 copied,
             ],
+            Case::OpeningDuringOutage => &[
+                UseFreedoms(DEV),
+                free,
+                AcceptStoppedPods,
+                Disconnect(first),
+                Admit(DEV),
+                SETTLE,
+                CrashAfterWrites(5),
+                RepairHost(first),
+                SETTLE,
+                SETTLE,
+                ExpectMember(DEV),
+            ],
+            Case::ReturnToOpenedHost => &[
+                UseFreedoms(DEV),
+                free,
+                Copy,
+                SETTLE,
+                UseFreedoms(COPY),
+                Await(Goal::Freedoms(COPY)),
+                Sleep(COPY),
+                move_away,
+                moved,
+                Admit(DEV),
+                SETTLE,
+                ExpectMember(DEV),
+                Wake(COPY),
+                copied,
+                Move(DEV, first, Jobs::Spare),
+                stayed,
+            ],
+            Case::RestoreBeforeOpening => &[
+                UseFreedoms(DEV),
+                free,
+                AcceptStoppedPods,
+                Backup,
+                Admit(DEV),
+                SETTLE,
+                ExpectMember(DEV),
+                Restore,
+                TakeOver,
+                SETTLE,
+                Admit(DEV),
+                SETTLE,
+                ExpectMember(DEV),
+            ],
         };
-        let mode: &[Step] = match self {
+        let setup: &[Step] = match self {
             Case::VisitAfterDeploy => &[SetMode(ClusterMode::SleepingPreview)],
             Case::RegularVisits | Case::PreviewMovesAndReturns | Case::ForbiddenVisits | Case::CopyOfPreview => {
                 &[SetMode(ClusterMode::Preview)]
             }
+            Case::OpeningDuringOutage | Case::ReturnToOpenedHost | Case::RestoreBeforeOpening => &[MakeOwnersHost(&[])],
             _ => &[],
         };
-        Script { seed: 1, has_faults: false, steps: [mode, &[Create(DEV), Wait(10_000)], steps].concat() }
+        Script { seed: 1, has_faults: false, steps: [setup, &[Create(DEV), Wait(10_000)], steps].concat() }
     }
 }

@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use super::deleted_claims::ClaimHistory;
 use super::disks::DiskFaults;
 use super::images::Images;
+use super::owner::Owner;
 use super::script::Consent;
 use super::visits::Visits;
 use super::volumes::{Content, DatabaseWrite, Handover};
@@ -36,6 +37,7 @@ pub(crate) struct History {
     pub(super) disk_faults: DiskFaults,
     pub(super) images: Images,
     pub(super) visits: Visits,
+    pub(super) owner: Option<Owner>,
     pub(super) restored_at: Option<Timestamp>,
     pub(super) awaits_takeover: bool,
 }
@@ -79,6 +81,9 @@ impl History {
         self.restored_at = Some(now);
         self.awaits_takeover = true;
         self.visits.record_restore();
+        if let Some(owner) = &mut self.owner {
+            owner.record_restore();
+        }
         for cluster in self.clusters.values_mut() {
             // The backup cannot know these.
             cluster.finished_jobs.clear();

@@ -12,7 +12,7 @@ use http::Method;
 use super::script::{NAMES, Name, Removal};
 use super::steps::{Actors, PROJECTS_PATH, key, path};
 
-const MEMBER: &str = "oidc:jane";
+pub(super) const MEMBER: &str = "oidc:jane";
 
 impl Actors<'_> {
     /// Adds the member to a cluster's team, and shares the cluster with them.

@@ -1,5 +1,5 @@
 //! The scenario of a virtual cluster's whole life: two teams create, copy, sleep, visit, move, delete and restore
-//! clusters on two hosts, in any order, while the platform crashes.
+//! clusters on two hosts, in any order, while the platform crashes. One of the hosts can be an owner's host.
 //!
 //! A run follows a [`Script`] that does not depend on the platform's state, so a failing one can be shortened.
 
@@ -14,6 +14,7 @@ mod images;
 mod invariants;
 mod leftovers;
 mod members;
+mod owner;
 mod script;
 mod steady_state;
 mod steps;
@@ -28,6 +29,7 @@ pub use cases::Case;
 pub(crate) use disks::Disks;
 pub(crate) use history::History;
 pub(crate) use invariants::{check_cluster_write, check_platform_write};
+pub(crate) use owner::check_freedoms;
 pub use script::Script;
 pub use sweeps::Sweep;
 

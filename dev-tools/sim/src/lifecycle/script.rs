@@ -2,9 +2,11 @@
 
 use std::fmt;
 
+use allotment_api::hosts::Freedom;
 use allotment_testutil::rng::Rng;
 
 use super::HOSTS;
+use super::owner::mix_in_owner;
 use crate::virtual_clusters::HostName;
 
 /// Random stream of the scripts.
@@ -114,8 +116,17 @@ pub(super) enum Step {
     /// Adds a member to the cluster's team, and gives them personal access to the cluster.
     Admit(Name),
     Remove(Name, Removal),
+    /// Makes the first host an owner's host, which keeps these freedoms when it opens.
+    MakeOwnersHost(&'static [Freedom]),
+    /// Publishes a name outside the cluster's domains, and runs an image of the owner's registry.
+    UseFreedoms(Name),
+    /// The owner accepts that a withdrawal stops Pods.
+    AcceptStoppedPods,
+    /// The owner opens the host to tenants. [`Step::Admit`] has the same effect.
+    OpenHost,
     /// Drains one host, and uncordons the other.
     Drain(HostName, Consent),
+    Disconnect(HostName),
     /// Disconnects a host, and declares it lost.
     LoseHost(HostName),
     /// Connects and uncordons a host.
@@ -140,6 +151,8 @@ pub(super) enum Step {
     Expect(Name, HostName),
     /// Fails unless the member has an account in the cluster.
     ExpectMember(Name),
+    /// Fails unless the cluster has an Event with this reason.
+    ExpectEvent(Name, &'static str),
     /// Waits for a goal, and fails if that takes minutes.
     Await(Goal),
 }
@@ -160,6 +173,8 @@ pub(super) enum Goal {
     Asleep(Name),
     /// The cluster is awake, and its route leads to a running web server.
     Serving(Name),
+    /// The cluster uses each simulated freedom of the owner's host.
+    Freedoms(Name),
 }
 
 /// Whether a new cluster has an Ingress, and wakes on a visit.
@@ -258,7 +273,7 @@ impl Script {
             let longest = *rng.pick(&[200, 3_000, 20_000, 20_000, 120_000]);
             steps.push(Step::Wait(rng.below(longest)));
         }
-        Script { seed, has_faults: rng.per_mille(500), steps }
+        Script { seed, has_faults: rng.per_mille(500), steps: mix_in_owner(seed, steps) }
     }
 
     /// Returns a random script in which half of the actions let volumes travel, or disturb them.
@@ -279,7 +294,7 @@ impl Script {
             let longest = *rng.pick(&[200, 3_000, 10_000, 20_000, 60_000]);
             steps.push(Step::Wait(rng.below(longest)));
         }
-        Script { seed, has_faults: rng.per_mille(500), steps }
+        Script { seed, has_faults: rng.per_mille(500), steps: mix_in_owner(seed, steps) }
     }
 
     /// Returns a random script in which most clusters are previews, and half of the actions concern them.
@@ -301,7 +316,7 @@ impl Script {
             steps.push(Step::Wait(rng.below(longest)));
         }
         // The deadlines hold only without faults, so fewer scripts have them.
-        Script { seed, has_faults: rng.per_mille(300), steps }
+        Script { seed, has_faults: rng.per_mille(300), steps: mix_in_owner(seed, steps) }
     }
 
     /// Removes the faults and as many steps as possible, while the script `fails`.

@@ -10,6 +10,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::HOSTS;
 use super::leftovers::find_leftovers;
+use super::owner::uses_registry;
 use super::script::{COPY, NAMES, Name, PLATFORM_ZONE, Quota, Step, TEAMS};
 use super::steps::{Actors, CRON_JOB, key};
 use crate::model::Model;
@@ -56,6 +57,9 @@ pub(super) async fn check(actors: &mut Actors<'_>) -> Checked {
         }
         actors.take(Step::Wait(10_000)).await;
         converge(actors).await?;
+    }
+    if let Some(problem) = actors.find_unfinished_withdrawal().await {
+        return Err(vec![problem]);
     }
     for name in NAMES {
         verdict(actors, name, find_idle_work(actors, name).await)?;
@@ -120,7 +124,9 @@ async fn find_idle_work(actors: &Actors<'_>, name: Name) -> Option<String> {
     let has_lost_volume = claims.iter().any(|claim| claim.text("status.phase") == "Lost");
     let pods = list(actors, name, Kind::Pod).await;
     let waiting = pods.iter().find(|pod| {
-        let may_wait = has_lost_volume && pod.has("spec.volumes");
+        let lacks_volume = has_lost_volume && pod.has("spec.volumes");
+        // A Pod that was stopped when the owner's host opened must not start again.
+        let may_wait = lacks_volume || uses_registry(pod);
         !matches!(pod.text("status.phase"), "Running" | "Succeeded" | "Failed") && !may_wait
     })?;
     Some(format!("does not run Pod {}: {}", waiting.text("metadata.name"), waiting.field("status")))

@@ -31,7 +31,7 @@ const ZONE_LABEL: &str = "example.com/zone";
 const ACCEPT_VOLUME: &str = "virtual.allotment.dev/accept-volume-from";
 pub(super) const CRON_JOB: &str = "report";
 /// The time in which a new host, cluster or snapshot becomes ready without faults.
-const READY_WAIT: Duration = Duration::from_secs(8);
+pub(super) const READY_WAIT: Duration = Duration::from_secs(8);
 /// The longest time for which a crashed platform stays down during a wait.
 const RESTART_INTERVAL: Duration = Duration::from_secs(5);
 /// The same in a script with previews, whose deadlines are checked at this interval.
@@ -167,6 +167,11 @@ impl<'a> Actors<'a> {
             Step::ExpectLoadedImage(name) => self.expect_loaded_image(name),
             Step::Admit(name) => self.admit(name).await,
             Step::Remove(name, removal) => self.remove(name, removal).await,
+            Step::MakeOwnersHost(kept) => self.make_owners_host(kept).await,
+            Step::UseFreedoms(name) => self.use_freedoms(name).await,
+            Step::AcceptStoppedPods => self.accept_stopped_pods().await,
+            Step::OpenHost => self.open_host().await,
+            Step::Disconnect(host) => self.platform.host(host).set_reachable(false),
             Step::Drain(host, consent) => self.drain(host, consent, false).await,
             Step::LoseHost(host) => {
                 self.platform.host(host).set_reachable(false);
@@ -200,6 +205,7 @@ impl<'a> Actors<'a> {
                     self.platform.checker.report().violations.push(violation);
                 }
             }
+            Step::ExpectEvent(name, reason) => self.expect_event(name, reason),
             Step::Expect(name, host) => {
                 if self.host_of(name) != Some(host) {
                     let violation = format!("cluster {} is not on host {}", key(name), host.config);
@@ -220,6 +226,16 @@ impl<'a> Actors<'a> {
             if self.has_previews() {
                 self.check_deadlines();
             }
+        }
+    }
+
+    fn expect_event(&self, name: Name, reason: &str) {
+        let tenant = self.tenant(name).unwrap_or_default();
+        let mut report = self.platform.checker.report();
+
+        let is_found = report.model.virtual_clusters.all(&tenant, Kind::Event).any(|it| it.text("reason") == reason);
+        if !is_found {
+            report.violations.push(format!("cluster {} has no Event {reason}", key(name)));
         }
     }
 
@@ -362,7 +378,7 @@ impl<'a> Actors<'a> {
         JsonClient(self.platform.admin())
     }
 
-    fn client(&self, name: Name) -> Option<JsonClient> {
+    pub(super) fn client(&self, name: Name) -> Option<JsonClient> {
         Some(JsonClient(self.platform.tenant_admin(&self.tenant(name)?)))
     }
 

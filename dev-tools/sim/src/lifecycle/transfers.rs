@@ -102,6 +102,7 @@ impl Actors<'_> {
             }
             Goal::Asleep(name) => self.sleeps_behind_listener(name),
             Goal::Serving(name) => self.is_serving(name),
+            Goal::Freedoms(name) => self.uses_all_freedoms(name),
             Goal::HalfFilledClaim => self.has_half_filled_claim(),
             Goal::NoHalfFilledClaim => !self.has_half_filled_claim(),
         }

@@ -14,6 +14,8 @@ pub enum SyncerBug {
     VolumeHistoryLost,
     /// A claim on the host is deleted instead of read. Outside a transfer, the syncer reads that of a deleted claim.
     HeldClaimDeleted,
+    /// Updates of the NetworkPolicies on the host are not sent.
+    PolicyKept,
 }
 
 impl SyncerBug {
@@ -26,6 +28,7 @@ impl SyncerBug {
             SyncerBug::SecretKept => ("/secrets/", Method::DELETE, Method::GET),
             SyncerBug::VolumeHistoryLost => ("/persistentvolumeclaims/", Method::PUT, Method::GET),
             SyncerBug::HeldClaimDeleted => ("/persistentvolumeclaims/", Method::GET, Method::DELETE),
+            SyncerBug::PolicyKept => ("/networkpolicies/", Method::PUT, Method::GET),
         };
         if request.method() == intended && request.uri().path().contains(resource) {
             *request.method_mut() = sent;

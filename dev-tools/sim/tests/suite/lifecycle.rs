@@ -3,7 +3,7 @@
 use allotment_sim::{Case, LifecycleBug, Script, Sweep, simulate_lifecycle};
 
 /// The cases that no end-to-end test repeats. The soak run has the others too.
-const REGULAR_CASES: [Case; 10] = [
+const REGULAR_CASES: [Case; 12] = [
     Case::RestoreBeforeMove,
     Case::CronJobBeforeTakeover,
     Case::WakeWhileStopping,
@@ -13,7 +13,9 @@ const REGULAR_CASES: [Case; 10] = [
     Case::RestoreAfterRemoval,
     Case::CrashesInTransfers,
     Case::DeletedClaim,
+    Case::RestoreDuringFinishedMove,
     Case::VisitAfterDeploy,
+    Case::OpeningDuringOutage,
 ];
 /// The bugs that only the soak run injects, because they need several transfers.
 const SLOW_BUGS: [LifecycleBug; 2] = [LifecycleBug::ArchiveOutdated, LifecycleBug::ArchiveOfOtherTeam];
