@@ -38,7 +38,7 @@ pub use embedded::{
     Capacity, DamagedTail, Embedded, FileWriter, Files, Losses, OpenError, Options, Repair, Report, SegmentReport,
     check, check_with, check_with_tail, plan_repair, repair, repair_with,
 };
-pub use embedded::{read_directory, write_directory};
+pub use embedded::{is_plain_copy, read_directory, write_directory};
 pub use encryption::{DecryptError, KeyFileError, KeyId, Keyring};
 pub use etcd::{Etcd, EtcdError, EtcdOptions, with_one_read_barrier};
 pub use export::{ArchiveError, Export, verify_archive};

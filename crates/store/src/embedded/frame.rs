@@ -80,7 +80,7 @@ impl Header {
         self.first + u64::from(self.records.saturating_sub(1))
     }
 
-    fn parse(bytes: &[u8]) -> Option<Header> {
+    pub(super) fn parse(bytes: &[u8]) -> Option<Header> {
         let (magic, rest) = bytes.get(..HEADER_LEN)?.split_first_chunk::<4>()?;
         let (crc, rest) = rest.split_first_chunk::<4>()?;
         let (length, rest) = rest.split_first_chunk::<4>()?;
@@ -97,7 +97,7 @@ impl Header {
 }
 
 /// Returns whether `bytes` starts with a complete frame that has a valid checksum.
-fn is_frame(bytes: &[u8]) -> bool {
+pub(super) fn is_frame(bytes: &[u8]) -> bool {
     Header::parse(bytes)
         .and_then(|header| Some((header, bytes.get(8..HEADER_LEN + header.length)?)))
         .is_some_and(|(header, covered)| crc32c::crc32c(covered) == header.crc)

@@ -11,6 +11,7 @@
 mod directory;
 mod files;
 mod frame;
+mod plain_copies;
 mod recover;
 mod repair;
 mod rescue;
@@ -33,6 +34,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
 pub use files::{Capacity, FileWriter, Files};
+pub use plain_copies::is_plain_copy;
 pub use recover::Losses;
 pub use repair::Repair;
 pub use tail::DamagedTail;

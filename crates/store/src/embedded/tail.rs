@@ -93,7 +93,7 @@ impl fmt::Display for DamagedTail {
 }
 
 /// Appends the keys of the records, up to the first one that is unreadable.
-fn read_keys(mut input: Input<'_>, keys: &mut Vec<String>) -> Option<()> {
+pub(super) fn read_keys(mut input: Input<'_>, keys: &mut Vec<String>) -> Option<()> {
     let mut add = |key: String| keys.push(truncate_with(sanitize(&key).into_owned(), MAX_KEY_BYTES, "..."));
     for _ in 0..MAX_KEYS {
         match (input.byte()?, input.text()?) {

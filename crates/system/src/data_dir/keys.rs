@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use allotment_machinery::text::join_truncated;
-use allotment_store::{DecryptError, Keyring};
+use allotment_store::{DecryptError, Keyring, is_plain_copy};
 use zeroize::Zeroizing;
 
 use super::{DataDir, MIGRATED, PKI, unusable};
@@ -56,11 +56,11 @@ impl DataDir {
             return Ok(());
         }
 
-        // A store and its key files are encrypted by the same start, so the CA's key tells the state of both.
         let mut copies = Vec::new();
-        if self.has_initialized_store() && is_plain_key(&self.pki()) {
-            copies = self.list_damaged_copies()?;
+        if self.has_initialized_store() {
+            copies = self.list_plain_damaged_copies()?;
         }
+
         let migrated = self.root().join(MIGRATED);
         if is_plain_key(&migrated.join(PKI)) {
             copies.push(migrated);
@@ -77,15 +77,23 @@ impl DataDir {
         Err(Failure::new(Code::DataDirUnusable, message))
     }
 
-    fn list_damaged_copies(&self) -> Result<Vec<PathBuf>, Failure> {
+    fn list_plain_damaged_copies(&self) -> Result<Vec<PathBuf>, Failure> {
+        // A store and its key files are encrypted by the same start, so the CA's key tells the state of both.
+        let is_plain_store = is_plain_key(&self.pki());
         let store = self.store();
         let unreadable = |error| unusable("read", &store, &error);
 
         let mut copies = Vec::new();
         for entry in fs::read_dir(&store).map_err(unreadable)? {
             let entry = entry.map_err(unreadable)?;
-            if entry.file_name().to_string_lossy().starts_with(DAMAGED_PREFIX) {
-                copies.push(entry.path());
+            if !entry.file_name().to_string_lossy().starts_with(DAMAGED_PREFIX) {
+                continue;
+            }
+
+            // An earlier release encrypted a store in spite of its copies, and a user can move one back.
+            let path = entry.path();
+            if is_plain_store || is_plain_copy(&path).map_err(|error| unusable("read", &path, &error))? {
+                copies.push(path);
             }
         }
         copies.sort();
@@ -138,11 +146,15 @@ mod tests {
         fs::rename(plain.pki(), migrated.join(PKI)).unwrap();
         assert!(refusal().unwrap().contains(MIGRATED));
 
-        // The copies of an encrypted store are encrypted.
+        // In an encrypted store, only the content of a copy counts.
         for dir in [plain.pki(), migrated.join(PKI)] {
             fs::create_dir_all(&dir).unwrap();
             fs::write(dir.join(CA_KEY), encrypted.keyring().unwrap().seal(b"", b"key")).unwrap();
         }
         assert_eq!(refusal(), None);
+
+        fs::write(plain.store().join("damaged-log-2"), r#"{"metadata":{"name":"secret"}}"#).unwrap();
+        let refusal = refusal().unwrap();
+        assert!(refusal.contains("damaged-log-2") && !refusal.contains("damaged-log-1"), "{refusal}");
     }
 }
