@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::names::{DEPARTED_USERS, SYSTEM_NAMESPACE};
 use allotment_api::requests::Cluster;
-use allotment_api::tenancy::names::team_of_invited;
+use allotment_api::tenancy::names::{INVITED_PREFIX, team_of_invited};
 use allotment_api::tenancy::{InvitationState, Project};
 use allotment_fields::Fields as _;
 use serde::{Deserialize, Serialize};
@@ -21,6 +21,7 @@ use crate::write::{Kind, ObjectKey, Write};
 /// A name that must leave the role bindings of one cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Unbinding {
+    /// A user's name, or the result of [`all_invited`].
     user: String,
     /// The prefix of the tenant whose bindings lose the name. If it is empty, all bindings do.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -38,6 +39,8 @@ pub(crate) struct Departures {
     /// It is false on a standby, where nothing would empty the list.
     is_tracking: bool,
     queued: BTreeMap<ObjectKey, BTreeSet<Unbinding>>,
+    /// The [`released_names`] of all teams.
+    released: BTreeSet<String>,
 }
 
 impl Unbinding {
@@ -50,8 +53,12 @@ impl Unbinding {
         tenants.map(|tenant| Unbinding { user: user.to_owned(), prefix: tenant.prefix.clone() }).collect()
     }
 
+    fn covers(&self, user: &str) -> bool {
+        self.user == user || team_of_invited(user).is_some_and(|team| self.user == all_invited(team))
+    }
+
     fn applies_to(&self, binding: &Value, subject: &Value) -> bool {
-        if subject.text("kind") != "User" || subject.text("name") != self.user {
+        if subject.text("kind") != "User" || !self.covers(subject.text("name")) {
             return false;
         }
         let scope = binding.field("metadata.namespace").as_str().unwrap_or(binding.text("metadata.name"));
@@ -84,6 +91,7 @@ impl RequestIndex {
     }
 
     /// Returns the people who are now blocked in a cluster's namespaces, or whose login to one of its teams has ended.
+    /// It includes the names that any team is about to give to another person.
     pub fn current_departures(&self, cluster: &Cluster) -> BTreeSet<Unbinding> {
         let mut namespaces = BTreeSet::from([SYSTEM_NAMESPACE]);
         namespaces.extend(cluster.metadata.namespace.as_deref());
@@ -99,6 +107,9 @@ impl RequestIndex {
                 departures.extend(Unbinding::for_departure(cluster, namespace, user));
             }
         }
+        for user in &self.departures.released {
+            departures.extend(Unbinding::for_departure(cluster, SYSTEM_NAMESPACE, user));
+        }
         departures
     }
 
@@ -107,7 +118,25 @@ impl RequestIndex {
         let Some(cluster) = self.cluster(key) else { return false };
         let Ok(recorded) = recorded_departures(cluster) else { return true };
         let queued = self.departures.queued.get(key).into_iter().flatten();
-        queued.chain(&recorded).any(|unbinding| unbinding.user == user)
+        queued.chain(&recorded).any(|unbinding| unbinding.covers(user))
+    }
+
+    /// Queues the departures that follow from a change of a Project.
+    pub(crate) fn queue_team_departures(&mut self, old: Option<&Project>, new: Option<&Project>) {
+        let were_released = old.map(released_names).unwrap_or_default();
+        self.departures.released.retain(|user| !were_released.contains(user));
+        let Some(new) = new else { return };
+
+        let had_ended = old.map(ended_logins).unwrap_or_default();
+        for user in ended_logins(new).difference(&had_ended) {
+            self.queue_departure(&new.namespace_name(), user);
+        }
+
+        let released = released_names(new);
+        for user in released.difference(&were_released) {
+            self.queue_departure(SYSTEM_NAMESPACE, user);
+        }
+        self.departures.released.extend(released);
     }
 
     /// Queues a departure for each logical cluster of a namespace, so that it survives the user's return.
@@ -128,7 +157,7 @@ impl RequestIndex {
 }
 
 /// Returns the invited users of a team who have neither a login nor an unused invitation.
-pub(crate) fn ended_logins(project: &Project) -> BTreeSet<&str> {
+fn ended_logins(project: &Project) -> BTreeSet<&str> {
     let mut ended = BTreeSet::new();
     let mut valid = BTreeSet::new();
     for invitation in &project.spec.invitations {
@@ -140,6 +169,34 @@ pub(crate) fn ended_logins(project: &Project) -> BTreeSet<&str> {
         }
     }
     &ended - &valid
+}
+
+/// Returns the names of a team's former logins that another person is about to get, or can get.
+///
+/// Any cluster can have bound them. Unlike a logout, neither cause is open to an invited user: only an operator can
+/// invite such a name again, and a later team with this name takes the permission to create Projects.
+fn released_names(project: &Project) -> BTreeSet<String> {
+    let users_in = |state: InvitationState| -> BTreeSet<&String> {
+        project.spec.invitations.iter().filter(|it| it.state == state).map(|it| &it.user).collect()
+    };
+    let logged_in = users_in(InvitationState::Accepted);
+    let ended = users_in(InvitationState::Ended);
+    let team = project.metadata.name.as_deref().unwrap_or_default();
+
+    if project.metadata.deletion_timestamp.is_some() {
+        let has_had_login = !logged_in.is_empty() || !ended.is_empty();
+        return BTreeSet::from_iter(has_had_login.then(|| all_invited(team)));
+    }
+
+    // An invitation for a user who is still logged in only replaces their login.
+    let former = &ended - &logged_in;
+    let returning = &former & &users_in(InvitationState::Pending);
+    returning.into_iter().filter(|user| team_of_invited(user) == Some(team)).cloned().collect()
+}
+
+/// Returns one name for all invited users of a team, who could otherwise add a thousand entries for each cluster.
+fn all_invited(team: &str) -> String {
+    format!("{INVITED_PREFIX}{team}:*")
 }
 
 /// Returns the departures that could not be applied to a cluster.

@@ -162,24 +162,28 @@ async fn binding_inside_a_cluster_does_not_return_with_its_name() {
     let role = json!({"kind": "ClusterRole", "name": "admin"});
     let binding = json!({"metadata": {"name": "theirs"}, "roleRef": role, "subjects": subjects});
     create(&Api::<RoleBinding>::default_namespaced(kim), binding.clone()).await;
-    // The removal ends no access to this cluster.
-    fixture.operate("create cluster other -n garden-shop --write-kubeconfig -", "");
-    let other = client_from(&connect(&fixture, "shop", "other")).await;
-    create(&Api::<RoleBinding>::default_namespaced(other), binding).await;
+    // The removal ends no access to these clusters.
+    fixture.operate("create team blog", "Created");
+    for (team, name) in [("shop", "other"), ("blog", "foreign")] {
+        fixture.operate(&format!("create cluster {name} -n garden-{team} --write-kubeconfig -"), "");
+        let cluster = client_from(&connect(&fixture, team, name)).await;
+        create(&Api::<RoleBinding>::default_namespaced(cluster), binding.clone()).await;
+    }
     end_membership(&fixture, "team remove shop --user kim", "Removed");
 
     let namesake = fixture.person("namesake");
     let printed = fixture.operate("invite kim --team shop --role viewer", "Invited");
     namesake.can(arguments_of(&printed), "Logged in");
-    for name in ["dev", "other"] {
-        fixture.operate(&format!("share cluster {name} -n garden-shop --user kim --role view"), "Shared");
-        let get = format!("get kubeconfig {name}");
+    for (team, name) in [("shop", "dev"), ("shop", "other"), ("blog", "foreign")] {
+        let share = format!("share cluster {name} -n garden-{team} --user invited:shop:kim --role view");
+        fixture.operate(&share, "Shared");
+        let get = format!("get kubeconfig {name} -n garden-{team}");
         namesake.sees(&get, "server:").await;
         let cluster = client_from(&namesake.can(&get, "")).await;
         expect_working(&cluster, "the new member").await;
         assert_eq!(code(Api::<Secret>::default_namespaced(cluster).list(&Default::default()).await), 403);
 
-        let bindings = Api::<RoleBinding>::default_namespaced(client_from(&connect(&fixture, "shop", name)).await);
+        let bindings = Api::<RoleBinding>::default_namespaced(client_from(&connect(&fixture, team, name)).await);
         let remaining = bindings.get("theirs").await.expect("the binding stays").subjects.unwrap_or_default();
         assert_eq!(Vec::from_iter(remaining.iter().map(|subject| subject.name.as_str())), ["colleague"]);
     }

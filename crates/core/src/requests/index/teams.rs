@@ -12,7 +12,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::RequestIndex;
 use crate::access::blocks::UserBlocks;
-use crate::access::departures::ended_logins;
 use crate::access::is_logical;
 use crate::access::people::namespaces_of;
 use crate::metadata::has_finalizer;
@@ -60,12 +59,7 @@ impl RequestIndex {
             };
             self.dirty.access.extend(self.teams.holders.iter().filter(is_affected).map(|(key, _)| key.clone()));
         }
-        if let Some(new) = &new {
-            let known = old.as_ref().map(|old| ended_logins(&old.project)).unwrap_or_default();
-            for user in ended_logins(&new.project).difference(&known) {
-                self.queue_departure(&new.project.namespace_name(), user);
-            }
-        }
+        self.queue_team_departures(old.as_ref().map(|it| &*it.project), new.as_ref().map(|it| &*it.project));
         self.teams.by_name.extend(new.map(|entry| (name.to_owned(), entry)));
     }
 

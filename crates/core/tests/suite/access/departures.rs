@@ -109,6 +109,39 @@ fn returned_user_waits_until_the_cluster_has_lost_their_name() {
 }
 
 #[test]
+fn other_teams_clusters_lose_a_name_only_when_it_can_pass_to_another_person() {
+    const KIM: &str = "invited:shop:kim";
+    for (states, is_deleted, expected) in [
+        (&["Ended"][..], false, false),
+        (&["Ended", "Pending"], false, true),
+        (&["Ended", "Accepted", "Pending"], false, false),
+        (&["Pending"], false, false),
+        (&["Pending"], true, false),
+        (&["Accepted"], true, true),
+    ] {
+        let mut fixture = shared_with_group();
+        let reference = cluster_of(&fixture, "own");
+        let [namespace, name] = ["namespace", "name"].map(|field| reference[field].as_str().expect("a reference"));
+        let key = ObjectKey::new(namespace, name);
+        let index = &mut fixture.scheduler.index;
+        index.track_departures();
+
+        let invitations = Vec::from_iter(states.iter().map(|it| json!({"user": KIM, "codeDigest": it, "state": it})));
+        let metadata = json!({"name": "shop", "deletionTimestamp": is_deleted.then_some("2027-01-01T00:00:00Z")});
+        let project = json!({"metadata": metadata, "spec": {"invitations": invitations}});
+        index.set_team("shop", Some(Arc::new(serde_json::from_value(project).expect("a Project"))), true);
+        assert_eq!(index.awaits_unbinding(&key, KIM), expected, "{states:?} {is_deleted}");
+        assert!(!index.awaits_unbinding(&key, "invited:blog:kim"));
+
+        // A new leader repeats what its predecessor may have missed.
+        let cluster = index.cluster(&key).expect("the Cluster").clone();
+        assert_eq!(index.current_departures(&cluster), index.queued_departures(&key));
+        index.set_team("shop", None, true);
+        assert!(index.current_departures(&cluster).is_empty());
+    }
+}
+
+#[test]
 fn persons_access_passes_only_to_a_later_cluster_of_its_requester() {
     let denied = ("Denied", "NotAllowed");
     for (authors, expected) in [
