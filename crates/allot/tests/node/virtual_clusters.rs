@@ -10,6 +10,7 @@ mod isolation;
 mod lifecycle;
 mod operators;
 mod platform;
+mod private_images;
 mod transfers;
 mod volumes;
 mod workloads;
