@@ -31,6 +31,8 @@ pub const ALLOW_ROOT: &str = "allotment.dev/allow-root";
 /// Annotation of a ClusterRequest or a Cluster that accepts the deletion of Pods by an upgrade or a change of mounts.
 /// It counts only for the write that changes its value, so it never covers a later change.
 pub const DELETE_PODS: &str = "allotment.dev/delete-pods";
+/// Annotation of a Cluster's NodePool with the version of the Cluster's last upgrade, whose Pods admission has checked.
+pub const CHECKED_UPGRADE: &str = "nested.cluster.openmcp.cloud/checked-upgrade";
 /// Annotation of a Cluster to which its provider may give local nodes. Only the platform can set it.
 pub const HAS_LOCAL_NODES: &str = "cluster.openmcp.cloud/local-nodes";
 /// Annotation with a ClusterRequest's `spec.nodes`. Admission sets it on the request, and the provider on its NodePool.

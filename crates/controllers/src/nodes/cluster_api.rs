@@ -11,7 +11,7 @@ use allotment_core::nodes::cluster_api::{
     BOOTSTRAP_API, CORE_API, contains, decide_replicas, has_outdated_machines, render_bootstrap_template,
     render_machine_deployment, replaces_machines,
 };
-use allotment_core::nodes::rollout::ObservedPool;
+use allotment_core::nodes::rollout::{DrainCause, ObservedPool};
 use allotment_core::nodes::templates::{Templates, check_cluster};
 use allotment_fields::Fields as _;
 use allotment_framework::{Operation, error_chain, is_not_found};
@@ -21,7 +21,7 @@ use serde_json::Value;
 
 use super::controller::{Cluster, Pass, PoolController};
 use super::rest::Rest;
-use super::rollout::observe_kept_nodes;
+use super::rollout::{check_no_pod_is_lost, observe_kept_nodes};
 use super::templates::PoolObjects;
 use crate::controlplanes::Progress;
 
@@ -74,8 +74,18 @@ impl Pass<'_> {
         if replaces_machines(&live, &desired) {
             let kept = observe_kept_nodes(&target.client, &controller.options.instance, pool, &observed.nodes).await;
             kept.into_iter().next().map_or(Ok(()), |(_, problem)| Err(problem))?;
+
+            let is_upgrade = live.text("spec.template.spec.version") != version;
+            let api_version = &target.settings.version;
+            let cause = if is_upgrade { DrainCause::Upgrade { api_version } } else { DrainCause::PoolChange };
+            check_no_pod_is_lost(&target.client, observed, cause).await?;
         }
-        let replicas = decide_replicas(wanted, live.field("spec.replicas").as_u64(), machines);
+
+        let live_replicas = live.field("spec.replicas").as_u64();
+        let replicas = decide_replicas(wanted, live_replicas, machines);
+        if live_replicas > Some(replicas) {
+            check_no_pod_is_lost(&target.client, observed, DrainCause::PoolChange).await?;
+        }
         desired.set("spec.replicas", replicas);
         if machines != wanted || replicas != wanted {
             self.poll();
@@ -83,6 +93,18 @@ impl Pass<'_> {
         apply(&api, &live, &desired).await?;
         self.check_rollout(pool, &desired).await?;
         Ok(Deployment { refusal: instance.refusal })
+    }
+
+    /// Deletes the MachineDeployment of a terminating pool, once its nodes have no Pod that must stay.
+    pub(super) async fn release_machines(
+        &mut self,
+        target: &Cluster,
+        observed: &ObservedPool<'_>,
+    ) -> Result<Progress, NodeProblem> {
+        if observed.pool.spec.template.source.cluster_api.is_some() {
+            check_no_pod_is_lost(&target.client, observed, DrainCause::PoolChange).await?;
+        }
+        self.controller.delete_machine_deployment(observed.pool).await
     }
 
     /// Returns the name of the Cluster that owns the control plane, or that the platform creates for it.

@@ -4,7 +4,7 @@ use allotment_api::nodes::NodePool;
 use allotment_api::reasons::NodeReason;
 use allotment_core::dependents::volumes::removal_problem;
 use allotment_core::metadata::is_forced;
-use allotment_core::nodes::rollout::{Action, ObservedPool, delays_drain};
+use allotment_core::nodes::rollout::{Action, DrainCause, ObservedPool, delays_drain, describe_lost_pods};
 use allotment_core::nodes::validation::validate_pool;
 use allotment_core::nodes::{Node, NodeNetwork, NodeProblem, PoolReport, ROOTLESS_LABEL, mounts, target_version};
 use allotment_fields::Fields as _;
@@ -56,7 +56,7 @@ impl Pass<'_> {
         } else {
             self.hurry();
             let is_empty = observed.nodes.is_empty() && observed.machines.is_empty();
-            match self.controller.delete_machine_deployment(pool).await {
+            match self.release_machines(cluster, &observed).await {
                 Ok(Progress::Done) if is_empty || pool.spec.template.source.cluster_api.is_some() => {
                     return Outcome::Finalize;
                 }
@@ -119,7 +119,8 @@ impl Pass<'_> {
                 Action::Remove(name) => self.remove_node(cluster, observed, name).await,
                 Action::Drain(node, next) => {
                     self.hurry();
-                    if drain(&cluster.client, node).await? == Progress::Done {
+                    let cause = DrainCause::of(node, &next, &cluster.settings.version);
+                    if drain(&cluster.client, observed, node, cause).await? == Progress::Done {
                         action = *next;
                         continue;
                     }
@@ -213,18 +214,29 @@ pub(super) async fn patch_node(client: &Client, node: &Node, mut patch: Value) -
 }
 
 /// Takes one step of a drain, and records on the Node what it waits for.
-async fn drain(client: &Client, node: &Node) -> Result<Progress, NodeProblem> {
+async fn drain(
+    client: &Client,
+    observed: &ObservedPool<'_>,
+    node: &Node,
+    cause: DrainCause<'_>,
+) -> Result<Progress, NodeProblem> {
     let is_cordoned = node.is_unschedulable && node.draining().is_some();
     let mut refusal = None;
     if is_cordoned {
-        let selector = ListParams::default().fields(&format!("spec.nodeName={}", node.name()));
-        let mut pods = Rest::new(client, "/api/v1/pods").list(selector).await.map_err(cannot("list Pods"))?;
+        let mut pods = list_pods(client, node).await?;
         pods.retain(|pod| delays_drain(pod, node));
         if pods.is_empty() {
             return Ok(Progress::Done);
         }
-        for pod in pods.iter().filter(|pod| !pod.has("metadata.deletionTimestamp")) {
-            refusal = refusal.or(evict(client, pod.field("metadata")).await.err());
+
+        // As with `kubectl drain`, one such Pod spares all the others, so that the change can still be reverted.
+        if !observed.may_lose_pods(cause) {
+            refusal = describe_lost_pods(&pods);
+        }
+        if refusal.is_none() {
+            for pod in pods.iter().filter(|pod| !pod.has("metadata.deletionTimestamp")) {
+                refusal = refusal.or(evict(client, pod.field("metadata")).await.err());
+            }
         }
     }
     let progress = refusal.as_deref().unwrap_or(EVICTING);
@@ -232,6 +244,29 @@ async fn drain(client: &Client, node: &Node) -> Result<Progress, NodeProblem> {
         patch_node(client, node, Node::drain_patch(Some(progress))).await?;
     }
     Ok(Progress::Pending)
+}
+
+/// Fails while Cluster API, which chooses and drains the nodes itself, could delete a Pod without a controller unasked.
+pub(super) async fn check_no_pod_is_lost(
+    client: &Client,
+    observed: &ObservedPool<'_>,
+    cause: DrainCause<'_>,
+) -> Result<(), NodeProblem> {
+    if observed.may_lose_pods(cause) {
+        return Ok(());
+    }
+
+    for node in &observed.nodes {
+        if let Some(loss) = describe_lost_pods(&list_pods(client, node).await?) {
+            return Err(NodeProblem::new(NodeReason::Draining, format!("node {}: {loss}", node.name())));
+        }
+    }
+    Ok(())
+}
+
+async fn list_pods(client: &Client, node: &Node) -> Result<Vec<Value>, NodeProblem> {
+    let selector = ListParams::default().fields(&format!("spec.nodeName={}", node.name()));
+    Rest::new(client, "/api/v1/pods").list(selector).await.map_err(cannot("list Pods"))
 }
 
 /// Evicts a Pod, or returns why the cluster refuses.

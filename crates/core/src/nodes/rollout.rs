@@ -6,13 +6,20 @@
 //! # Guarantees
 //! - A pool drains one node at a time. An annotation on the Node records which.
 //! - A machine is removed before its Node, because a running kubelet could register again.
+//! - No change of a pool deletes a Pod without a controller unasked (docs/adr/nodes.md#changes-that-delete-pods).
 
 use allotment_api::nodes::NodePool;
+use allotment_api::nodes::names::CHECKED_UPGRADE;
 use allotment_fields::Fields as _;
+use allotment_machinery::text::join_truncated;
 use allotment_machinery::version::Version;
 use serde_json::Value;
 
 use super::{MAX_LOCAL_NODES, Machine, Node, pool};
+use crate::metadata::{annotation, is_forced};
+
+/// Maximum number of Pods that a pool's status names.
+const MAX_NAMED_PODS: usize = 5;
 
 /// The observed state of one pool.
 #[derive(Clone, Debug)]
@@ -39,6 +46,17 @@ pub enum Action<'a> {
     Remove(&'a str),
     /// Cordons a node and evicts its Pods. The second action follows once they are gone.
     Drain(&'a Node, Box<Action<'a>>),
+}
+
+/// The reason why nodes lose their Pods.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum DrainCause<'a> {
+    /// A user has asked to remove this very node.
+    Request,
+    /// The nodes get another version, while the API server has this one.
+    Upgrade { api_version: &'a Version },
+    /// The pool shrinks, is deleted, or gets other machines.
+    PoolChange,
 }
 
 impl<'a> ObservedPool<'a> {
@@ -96,6 +114,23 @@ impl<'a> ObservedPool<'a> {
         let is_endangered =
             |node: &&Node| self.is_surplus(&desired, node.name()) || node.is_removal_requested() || is_replaced(node);
         self.nodes.iter().copied().filter(is_endangered).collect()
+    }
+
+    /// Returns whether a drain may delete the Pods that have no controller. Otherwise it waits until they are gone.
+    pub fn may_lose_pods(&self, cause: DrainCause<'_>) -> bool {
+        if self.is_last || is_forced(&self.pool.metadata) {
+            return true;
+        }
+
+        match cause {
+            DrainCause::Request => true,
+            DrainCause::Upgrade { api_version } => {
+                let checked = annotation(&self.pool.metadata, CHECKED_UPGRADE).and_then(|text| text.parse().ok());
+                let follows_api_server = self.pool.spec.version.is_none();
+                follows_api_server && checked.as_ref() == Some(api_version)
+            }
+            DrainCause::PoolChange => false,
+        }
     }
 
     pub fn node(&self, name: &str) -> Option<&'a Node> {
@@ -179,6 +214,19 @@ impl<'a> ObservedPool<'a> {
     }
 }
 
+impl<'a> DrainCause<'a> {
+    /// Returns the cause of an [`Action::Drain`] that ends with `next`.
+    pub fn of(node: &Node, next: &Action<'_>, api_version: &'a Version) -> Self {
+        if matches!(next, Action::Run { .. }) {
+            DrainCause::Upgrade { api_version }
+        } else if node.is_removal_requested() {
+            DrainCause::Request
+        } else {
+            DrainCause::PoolChange
+        }
+    }
+}
+
 impl Action<'_> {
     fn disrupts(&self) -> Option<&str> {
         match self {
@@ -205,4 +253,18 @@ pub fn is_lost_in_drain(pod: &Value) -> bool {
     let has_ended = matches!(pod.text("status.phase"), "Succeeded" | "Failed") || pod.has("metadata.deletionTimestamp");
     let has_controller = pod.list("metadata.ownerReferences").iter().any(|owner| owner.flag("controller"));
     is_placed && !has_ended && !has_controller
+}
+
+/// Returns why a node with these Pods must not be drained unasked.
+pub fn describe_lost_pods(pods: &[Value]) -> Option<String> {
+    let mut names = Vec::new();
+    for pod in pods.iter().filter(|pod| is_lost_in_drain(pod)) {
+        names.push(format!("{}/{}", pod.text("metadata.namespace"), pod.text("metadata.name")));
+    }
+    if names.is_empty() {
+        return None;
+    }
+
+    let names = join_truncated(&names, MAX_NAMED_PODS);
+    Some(format!("waiting for the Pods {names}, which no controller would create again; delete them to continue"))
 }

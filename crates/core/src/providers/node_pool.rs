@@ -1,6 +1,6 @@
 //! The decisions of the provider `nested` about the NodePool of a Cluster.
 
-use allotment_api::nodes::names::{POOL_PROVISIONED, REQUESTED_NODES};
+use allotment_api::nodes::names::{CHECKED_UPGRADE, POOL_PROVISIONED, REQUESTED_NODES};
 use allotment_api::nodes::{NodePool, NodePoolSpec, PoolTemplate};
 use allotment_api::reasons::{ClusterConditionReason, NodeCondition, NodeReason};
 use allotment_api::requests::{Cluster, Profile, SupportedTrait};
@@ -222,6 +222,13 @@ pub fn desired_pool(pool: &NodePool, requested: Option<i32>) -> NodePool {
     if NodesSummary::new(pool).problem.is_none() {
         desired.metadata.annotations.get_or_insert_default().insert(POOL_PROVISIONED.to_owned(), "true".to_owned());
     }
+
+    // The check of an upgrade says nothing about the Pods that run when the pool follows the API server again.
+    if pool.spec.version.is_some()
+        && let Some(annotations) = &mut desired.metadata.annotations
+    {
+        annotations.remove(CHECKED_UPGRADE);
+    }
     desired
 }
 
@@ -304,6 +311,16 @@ mod tests {
             [None, Some(2), Some(3)].map(|nodes| desired_pool(&scaled, nodes).spec.template.replicas()),
             [5, 5, 3]
         );
+    }
+
+    #[test]
+    fn pool_with_its_own_version_forgets_the_checked_upgrade() {
+        let mut pool = pool(&json!({"local": {}}), "True");
+        pool.metadata.annotations = Some([(CHECKED_UPGRADE.to_owned(), "1.35.2".to_owned())].into());
+        assert!(annotation(&desired_pool(&pool, None).metadata, CHECKED_UPGRADE).is_some());
+
+        pool.spec.version = Some("1.34.1".to_owned());
+        assert_eq!(annotation(&desired_pool(&pool, None).metadata, CHECKED_UPGRADE), None);
     }
 
     #[test]

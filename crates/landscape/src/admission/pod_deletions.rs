@@ -1,5 +1,7 @@
 //! Rejects an upgrade or a change of mounts that would delete Pods, unless the same write accepts that
 //! (docs/adr/nodes.md#changes-that-delete-pods).
+//!
+//! The pool controller guards every other change that drains a node, because Shoots and Seeds bypass this check.
 
 use std::error::Error;
 

@@ -51,8 +51,16 @@ fn machines_join_scale_and_leave_with_their_pool() {
     cluster.run(&format!("run hello --image={BUSYBOX} --restart=Never -- echo hello"));
     cluster.wait_for("logs hello", "hello");
 
+    cluster.run(&format!("run bare --image={BUSYBOX} -- sleep 1d"));
+    cluster.wait_for("get pod bare -o jsonpath={.status.phase}", "Running");
     for count in [2, 1] {
         admin.run(&format!("scale nodepool workers --replicas={count}"));
+        if count == 1 {
+            let messages = "get nodepool workers -o jsonpath={..message}";
+            admin.wait_until(messages, "", |it| it.contains("waiting for the Pods default/bare"));
+            assert_eq!(admin.run("get machinedeployment workers -o jsonpath={.spec.replicas}"), "2");
+            cluster.run("delete pod bare --now");
+        }
         wait_for_nodes(count);
         cluster.wait_until("get nodes -o name", "", |names| names.lines().count() == count);
     }

@@ -50,14 +50,15 @@ fn a_pool_admits_labels_and_drains_only_its_own_nodes() {
     let status = json!({"nodeInfo": {"kubeletVersion": format!("v{VERSION}")}});
     create(&cluster, &json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "one"}, "status": status}));
     cluster.wait_for(&format!("get nodes -l {POOL_LABEL}=a,tier=a -o name"), "node/one");
-    admin.run("delete npool b");
+    request_certificate(&b, "three", "Approved");
+    create(&cluster, &json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "three"}, "status": status}));
+    delete_pool_with_a_bare_pod(&admin, &cluster);
     request_certificate(&b, "two", "Denied");
     assert!(admin.run("get events").contains("belongs to no pool"));
 
     admin.run(r#"patch npool a --type=merge -p {"spec":{"addOns":{"disabled":["coredns"]}}}"#);
     cluster.wait_for("get deployments -n kube-system -o name", "");
 
-    cluster.wait_for("get serviceaccount default -o name", "serviceaccount/default");
     cluster.run(r#"run web --image=web:1 --overrides={"spec":{"nodeName":"one"}}"#);
     cluster.run(r#"patch pod web --subresource=status -p {"status":{"phase":"Running"}}"#);
     cluster.run("create pdb web --selector=run=web --min-available=1");
@@ -76,6 +77,20 @@ fn a_pool_admits_labels_and_drains_only_its_own_nodes() {
 
     admin.run("delete ncp demo");
     admin.wait_for("get capn -o name", "");
+}
+
+/// Deletes the pool `b`, whose node `three` must keep a Pod without a controller until its owner deletes it.
+fn delete_pool_with_a_bare_pod(admin: &Kubectl, cluster: &Kubectl) {
+    cluster.wait_for(&format!("get nodes -l {POOL_LABEL}=b -o name"), "node/three");
+    cluster.wait_for("get serviceaccount default -o name", "serviceaccount/default");
+    cluster.run(r#"run bare --image=web:1 --overrides={"spec":{"nodeName":"three"}}"#);
+
+    admin.run("delete npool b --wait=false");
+    admin.wait_until("get npool b -o jsonpath={..message}", "", |it| it.contains("waiting for the Pods default/bare"));
+    assert_eq!(cluster.run("get pod bare -o jsonpath={.metadata.deletionTimestamp}"), "");
+
+    cluster.run("delete pod bare --force");
+    admin.wait_for("get npool b --ignore-not-found -o name", "");
 }
 
 fn create(cluster: &Kubectl, object: &Value) -> String {

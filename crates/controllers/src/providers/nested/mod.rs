@@ -165,7 +165,10 @@ impl Provider for Nested {
             Plan::Create { runtime, components } => {
                 objects.create(metadata, runtime, components, &context.version).await?
             }
-            Plan::SetVersion(version) => objects.set_version(&version, &context.version).await?,
+            Plan::SetVersion(version) => {
+                self.mark_checked_upgrade(context, &version).await?;
+                objects.set_version(&version, &context.version).await?
+            }
         };
         if let Some(plane) = written {
             self.cache.apply_response(plane);

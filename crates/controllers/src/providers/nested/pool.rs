@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use allotment_api::controlplanes::NestedConfigSpec;
 use allotment_api::nodes::NodePool;
-use allotment_api::nodes::names::MAY_USE_LOCAL_NODES;
+use allotment_api::nodes::names::{CHECKED_UPGRADE, MAY_USE_LOCAL_NODES};
 use allotment_api::requests::{Cluster, Profile};
 use allotment_core::nodes::NodeNetwork;
 use allotment_core::nodes::mounts::{self, MountReport, REPORT_KEY};
@@ -93,6 +93,18 @@ impl Nested {
             local.reach_machine = true;
         }
         pool
+    }
+
+    /// Lets the pool's drains follow an upgrade of the Cluster. Admission has found no Pod that they would lose, or the
+    /// user has accepted the loss.
+    pub(super) async fn mark_checked_upgrade(&self, context: &ClusterContext, version: &str) -> kube::Result<()> {
+        let is_checked = self.pool(context).is_some_and(|pool| NodesSummary::new(&pool).version.is_some());
+        if !is_checked {
+            return Ok(());
+        }
+
+        let patch = json!({"metadata": {"annotations": {CHECKED_UPGRADE: version}}});
+        self.write_pool(context, &Operation::Patch(patch.to_string().into())).await
     }
 
     /// Deletes a pool whose control plane was never created. Returns whether it is gone.

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::{merge, pool, ready_node};
 use crate::dependents::volumes::removal_problem;
 use crate::nodes::cluster_api::{render_machine_deployment, replaces_machines};
-use crate::nodes::rollout::{Action, ObservedPool, delays_drain, is_lost_in_drain};
+use crate::nodes::rollout::{Action, DrainCause, ObservedPool, delays_drain, is_lost_in_drain};
 use crate::nodes::{Machine, Node};
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -153,6 +153,32 @@ fn a_drain_loses_only_running_pods_without_a_controller() {
         assert!(!is_lost_in_drain(&pod), "a Pod without a node stays");
         pod["spec"] = json!({"nodeName": "a-1"});
         assert_eq!(is_lost_in_drain(&pod), expected, "{pod}");
+    }
+}
+
+#[test]
+fn only_a_requested_removal_or_a_checked_upgrade_loses_pods() {
+    let (checked, other) = (Version::new(1, 35, 2), Version::new(1, 35, 3));
+    let upgrade = Action::Run { name: "a-1".to_owned(), version: checked.to_string() };
+    let removal = Action::Remove("a-1");
+    let plain = Node::default();
+    let requested = Node::parse(&json!({"metadata": {"annotations": {names::REMOVE: ""}}}));
+
+    for (node, next, api_version, own_version, expected) in [
+        (&plain, &upgrade, &checked, None, true),
+        (&plain, &upgrade, &other, None, false),
+        (&plain, &upgrade, &checked, Some("1.35.2"), false),
+        (&plain, &removal, &checked, None, false),
+        (&requested, &removal, &other, None, true),
+    ] {
+        let mut pool = NodePool::new("a", Default::default());
+        pool.metadata.annotations = Some(BTreeMap::from([(names::CHECKED_UPGRADE.to_owned(), checked.to_string())]));
+        pool.spec.version = own_version.map(str::to_owned);
+        let observed = ObservedPool { pool: &pool, version: None, machines: vec![], nodes: vec![], is_last: false };
+
+        let cause = DrainCause::of(node, next, api_version);
+        assert_eq!(observed.may_lose_pods(cause), expected, "{cause:?} {own_version:?}");
+        assert!(ObservedPool { is_last: true, ..observed }.may_lose_pods(cause));
     }
 }
 
