@@ -2,6 +2,7 @@
 //!
 //! A Rust test joins a part with `#[ignore = "soak(PART): reason"]`. Every job has `ALLOTMENT_SOAK` set.
 
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
@@ -20,17 +21,14 @@ const VARIABLE: &str = "ALLOTMENT_SOAK";
 pub(crate) const JOB_TIMEOUT_MINUTES: u64 = 20;
 /// The names that a test can give in its `#[ignore]` attribute.
 pub(crate) const TEST_PARTS: [&str; 4] = ["slow", "scale", "simulation", "node"];
-/// The scenarios of the simulation, and the seconds for which each checks new seeds.
-const SCENARIOS: [(&str, u32); 8] = [
-    ("requests", 120),
-    ("catalog", 60),
-    ("placement", 60),
-    ("chain", 120),
-    ("virtual", 300),
-    ("lifecycle", 360),
-    ("volumes", 360),
-    ("visits", 300),
-];
+/// The scenarios of the simulation that check new seeds for some time, and their seconds.
+const TIMED_SCENARIOS: [(&str, u32); 5] =
+    [("requests", 120), ("catalog", 60), ("placement", 60), ("chain", 120), ("virtual", 300)];
+/// The scenarios of the life cycle, which check a number of new seeds however slow the machine is.
+const LIFECYCLE_SCENARIOS: [&str; 3] = ["lifecycle", "volumes", "visits"];
+const LIFECYCLE_SEEDS: usize = 500;
+/// This many leave most of a job's timeout for a slow machine.
+const SEEDS_PER_JOB: usize = 125;
 const COMPARED_SEQUENCES: usize = 10_000;
 const SEQUENCES_PER_JOB: usize = 2_000;
 
@@ -40,7 +38,7 @@ pub(crate) enum Part {
     Cases,
     /// Every end-to-end test on kube-apiserver
     External,
-    /// The tests that take minutes, or need Cluster API, Flux, Argo CD, Kubernetes 1.35 or Java
+    /// The tests that take minutes, or need Cluster API, Flux, Argo CD, Envoy, Kubernetes 1.35 or Java
     Slow,
     /// The tests that need the whole machine
     Scale,
@@ -140,15 +138,31 @@ fn simulation_jobs() -> Result<Vec<Job>> {
 
     let program = artifacts::optimized()?.iter().find(|it| !it.is_test() && it.label() == "sim");
     let program = program.context("the optimized build lacks allotment-sim")?;
-    for (scenario, seconds) in SCENARIOS {
-        let mut command = Command::new(&program.executable);
-        command.args(["search", scenario, &format!("--seconds={seconds}")]);
-        let job = Job::new(format!("simulation {scenario}"), Weight::Core, command);
-        jobs.push(Job { first_seed_flag: Some("--first"), inputs: Inputs { programs: Vec::new(), files: &[] }, ..job });
+    for (scenario, seconds) in TIMED_SCENARIOS {
+        let mut job = search_job(&program.executable, scenario);
+        job.command.arg(format!("--seconds={seconds}"));
+        jobs.push(job);
+    }
+    for scenario in LIFECYCLE_SCENARIOS {
+        for skipped in (0..LIFECYCLE_SEEDS).step_by(SEEDS_PER_JOB) {
+            let mut job = search_job(&program.executable, scenario);
+            job.name = format!("{} from {skipped}", job.name);
+            job.command.args([format!("--skip={skipped}"), format!("--seeds={SEEDS_PER_JOB}")]);
+            jobs.push(job);
+        }
     }
 
     // These jobs never wait, so more of them at once would only come closer to their timeout.
     Ok(jobs.into_iter().map(|job| Job { weight: Weight::Core, ..job }).collect())
+}
+
+/// Returns a job that checks new seeds of a scenario. The caller adds its limit.
+fn search_job(program: &Path, scenario: &str) -> Job {
+    let mut command = Command::new(program);
+    command.args(["search", scenario]);
+
+    let job = Job::new(format!("simulation {scenario}"), Weight::Core, command);
+    Job { first_seed_flag: Some("--first"), inputs: Inputs { programs: Vec::new(), files: &[] }, ..job }
 }
 
 fn kubelet_jobs(tests: &[Test]) -> Result<Vec<Job>> {
