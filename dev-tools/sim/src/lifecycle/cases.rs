@@ -83,13 +83,15 @@ pub enum Case {
     OpeningDuringOutage,
     /// The owner's host opens while one cluster sleeps and another has left it. Both then run there again.
     ReturnToOpenedHost,
+    /// A cluster of the member is drained onto the owner's host, whose withdrawal waits for the end of an outage.
+    ArrivalDuringWithdrawal,
     /// A backup from before the owner's host was opened takes over, and the member joins again.
     RestoreBeforeOpening,
 }
 
 impl Case {
     /// All cases.
-    pub const ALL: [Case; 35] = [
+    pub const ALL: [Case; 36] = [
         Case::MoveBack,
         Case::OlderVolumeAccepted,
         Case::RestoreBeforeMove,
@@ -124,6 +126,7 @@ impl Case {
         Case::CopyOfPreview,
         Case::OpeningDuringOutage,
         Case::ReturnToOpenedHost,
+        Case::ArrivalDuringWithdrawal,
         Case::RestoreBeforeOpening,
     ];
 
@@ -422,6 +425,20 @@ impl Case {
                 Move(DEV, first, Jobs::Spare),
                 stayed,
             ],
+            Case::ArrivalDuringWithdrawal => &[
+                UseFreedoms(DEV),
+                free,
+                move_away,
+                moved,
+                Disconnect(first),
+                Admit(DEV),
+                Wait(1_000),
+                ExpectMember(DEV),
+                Drain(second, Consent::ANY),
+                Wait(5_000),
+                RepairHost(first),
+                stayed,
+            ],
             Case::RestoreBeforeOpening => &[
                 UseFreedoms(DEV),
                 free,
@@ -443,7 +460,10 @@ impl Case {
             Case::RegularVisits | Case::PreviewMovesAndReturns | Case::ForbiddenVisits | Case::CopyOfPreview => {
                 &[SetMode(ClusterMode::Preview)]
             }
-            Case::OpeningDuringOutage | Case::ReturnToOpenedHost | Case::RestoreBeforeOpening => &[MakeOwnersHost(&[])],
+            Case::OpeningDuringOutage
+            | Case::ReturnToOpenedHost
+            | Case::ArrivalDuringWithdrawal
+            | Case::RestoreBeforeOpening => &[MakeOwnersHost(&[])],
             _ => &[],
         };
         Script { seed: 1, has_faults: false, steps: [setup, &[Create(DEV), Wait(10_000)], steps].concat() }

@@ -33,11 +33,11 @@ pub(super) struct HostedCluster<'a> {
 
 /// Checks the state after any write, once the model has applied it.
 pub(crate) fn check_freedoms(model: &mut Model, event: &Event, violations: &mut Vec<String>) {
-    let Some(owner) = model.lifecycle.as_mut().and_then(|history| history.owner.as_mut()) else { return };
-    if event.tenant.is_platform() && event.entry.resource.as_str() == ROLE_BINDINGS {
-        owner.record_binding(event);
+    let Some(mut history) = model.lifecycle.take() else { return };
+    if let Some(owner) = &mut history.owner {
+        violations.extend(owner.check_write(model, event));
     }
-    violations.extend(find_leak(model));
+    model.lifecycle = Some(history);
 }
 
 /// Returns whether the member has a role in a team, or an account in a cluster.
@@ -82,6 +82,28 @@ impl Owner {
         used_freedoms(&model.virtual_clusters, tenant).into_iter().find(|freedom| !self.kept.contains(freedom))
     }
 
+    /// Returns a violation once, although each later write finds it too.
+    fn check_write(&mut self, model: &Model, event: &Event) -> Option<String> {
+        if event.tenant.is_platform() && event.entry.resource.as_str() == ROLE_BINDINGS {
+            self.record_binding(event);
+        }
+
+        let leak = self.find_leak(model);
+        if leak == self.leak {
+            return None;
+        }
+        self.leak.clone_from(&leak);
+        leak
+    }
+
+    fn find_leak(&self, model: &Model) -> Option<String> {
+        find_hosted_clusters(model).into_iter().find_map(|cluster| {
+            let access = self.describe_access(model, &cluster)?;
+            let freedom = self.find_withdrawn_freedom(model, &cluster.tenant)?;
+            Some(format!("the member has {access} Cluster {}, which still uses the freedom {freedom}", cluster.key))
+        })
+    }
+
     fn record_binding(&mut self, event: &Event) {
         let key = ObjectKey::new(&*event.entry.namespace, &*event.entry.name);
         let binding = json::parse(&event.entry.body()).expect("a stored object is JSON");
@@ -103,15 +125,6 @@ impl Owner {
         let has_role = self.member_bindings.iter().any(|binding| Some(binding.namespace.as_str()) == cluster.team);
         has_role.then_some("a role in the team of")
     }
-}
-
-fn find_leak(model: &Model) -> Option<String> {
-    let owner = model.lifecycle.as_ref()?.owner.as_ref()?;
-    find_hosted_clusters(model).into_iter().find_map(|cluster| {
-        let access = owner.describe_access(model, &cluster)?;
-        let freedom = owner.find_withdrawn_freedom(model, &cluster.tenant)?;
-        Some(format!("the member has {access} Cluster {}, which still uses the freedom {freedom}", cluster.key))
-    })
 }
 
 /// Returns the storage tenants in which the member has a ServiceAccount. Only the member has personal access.

@@ -26,12 +26,14 @@ const FREE_DOMAIN: &str = "free.example";
 const REGISTRY_IMAGE: &str = "localhost:5001/tool";
 
 /// The state of a run that has an owner's host.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Owner {
     /// The freedoms that other people may have too.
     kept: &'static [Freedom],
     /// The RoleBindings on the platform that name the member.
     member_bindings: BTreeSet<ObjectKey>,
+    /// The violation that the last write has left.
+    leak: Option<String>,
 }
 
 impl Owner {

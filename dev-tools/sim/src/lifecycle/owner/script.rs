@@ -9,8 +9,8 @@ use crate::lifecycle::script::{COPY, DEV, NAMES, Step};
 /// Random stream of the owner's steps. It leaves the scripts without an owner as they are.
 const STREAM: u64 = 120;
 const OWNERS_PER_MILLE: u64 = 400;
-const KEPT_FREEDOMS: [&[Freedom]; 4] =
-    [&[], &[], &[Freedom::HostNames, Freedom::NoQuota], &[Freedom::Machine, Freedom::Registry]];
+/// A host that keeps `machine` lets no preview sleep, so that freedom is missing.
+const KEPT_FREEDOMS: [&[Freedom]; 4] = [&[], &[], &[Freedom::HostNames, Freedom::NoQuota], &[Freedom::Registry]];
 /// About as many writes as a withdrawal has.
 const MAX_CRASH_WRITES: usize = 40;
 

@@ -1,7 +1,5 @@
 //! The owner's steps: they take a host, use its freedoms, and open it.
 
-use std::collections::BTreeSet;
-
 use allotment_api::hosts::{Freedom, HostConfig, STOP_PODS};
 use allotment_api::names::API_VERSION;
 use allotment_core::requests::is_closed_to_others;
@@ -42,7 +40,7 @@ impl Actors<'_> {
             json!({"kubeconfigRef": null, "clusterRef": {"namespace": CLUSTER_NAMESPACE, "name": CLUSTER_NAME}});
         let patch = json!({"spec": {"host": source, "owner": {"keep": keep}}});
         self.patch_owners_host(patch).await.expect("no other person has access yet");
-        self.with_history(|history| history.owner = Some(Owner { kept, member_bindings: BTreeSet::new() }));
+        self.with_history(|history| history.owner = Some(Owner { kept, ..Owner::default() }));
         self.wait(READY_WAIT).await;
 
         self.platform.enable_faults(self.has_faults);
