@@ -39,19 +39,21 @@ pub(crate) enum Requirement {
     Flux,
     CertManager,
     ArgoCd,
+    Envoy,
 }
 
 /// The programs that only a few long tests need. Each is large, or takes minutes to build.
-pub(crate) const RARE_PROGRAMS: [Requirement; 5] = [
+pub(crate) const RARE_PROGRAMS: [Requirement; 6] = [
     Requirement::PreviousKubernetes,
     Requirement::ClusterApi,
     Requirement::Flux,
     Requirement::CertManager,
     Requirement::ArgoCd,
+    Requirement::Envoy,
 ];
 
 /// The words that name a requirement in the reason of an `#[ignore]` attribute.
-const KEYWORDS: [(Requirement, &[&str]); 15] = [
+const KEYWORDS: [(Requirement, &[&str]); 16] = [
     (Requirement::Clients, &["python", "kubectl", "helm"]),
     (Requirement::Utilities, &["openssl", "xz"]),
     (Requirement::Registry, &["docker-registry"]),
@@ -67,6 +69,7 @@ const KEYWORDS: [(Requirement, &[&str]); 15] = [
     (Requirement::Flux, &["flux"]),
     (Requirement::CertManager, &["cert-manager"]),
     (Requirement::ArgoCd, &["argo cd"]),
+    (Requirement::Envoy, &["envoy"]),
 ];
 
 /// Environment variables that name programs. The value of `PATH` is a directory to search first.
@@ -100,6 +103,7 @@ impl Requirement {
             Self::Kubernetes | Self::ArgoCd => &[Self::Go],
             Self::Kubelet => &[Self::Clients, Self::Registry, Self::PackagedKubernetes, Self::Kubernetes, Self::Root],
             Self::Conformance => &[Self::Kubelet],
+            Self::Envoy => &[Self::Clients],
             Self::PreviousKubernetes | Self::ClusterApi | Self::Flux | Self::CertManager => &[Self::Kubernetes],
             _ => &[],
         }
@@ -128,6 +132,7 @@ impl Requirement {
             Self::Flux => "Flux",
             Self::CertManager => "cert-manager",
             Self::ArgoCd => "Argo CD and Redis",
+            Self::Envoy => "Envoy",
         }
     }
 
@@ -165,7 +170,7 @@ impl Requirement {
                 return node::check_machine()
                     .map_err(|error| anyhow!("run `cargo xtask node --test` as root on Debian ({error})"));
             }
-            Self::Kubernetes | Self::Conformance => return Ok(()),
+            Self::Kubernetes | Self::Conformance | Self::Envoy => return Ok(()),
             Self::PreviousKubernetes | Self::ClusterApi | Self::Flux | Self::CertManager => return Ok(()),
         };
         ensure!(is_possible, fix);
@@ -208,6 +213,7 @@ impl Requirement {
             Self::Flux => go::build_flux(&assets::kubernetes()?).map(none)?,
             Self::CertManager => go::build_cert_manager(&assets::kubernetes()?).map(none)?,
             Self::ArgoCd => variable("ALLOTMENT_ARGO_CD", packages::argo_cd()?),
+            Self::Envoy => variable("ALLOTMENT_ENVOY", assets::envoy()?),
         })
     }
 }

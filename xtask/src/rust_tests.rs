@@ -318,5 +318,6 @@ mod tests {
         let on_node = |reason| requirements(NODE, Some(reason)).unwrap();
         assert_eq!(on_node("soak(node): needs Cluster API and a kubelet"), [Kubelet, Requirement::ClusterApi]);
         assert_eq!(on_node("soak(node): restarts three etcd members in turn"), [Kubelet]);
+        assert!(requirements(END_TO_END, Some("soak(slow): needs Envoy")).unwrap().contains(&Requirement::Envoy));
     }
 }

@@ -85,7 +85,8 @@ fn seems_installed(requirement: Requirement) -> bool {
         | Requirement::ClusterApi
         | Requirement::Flux
         | Requirement::CertManager
-        | Requirement::ArgoCd => false,
+        | Requirement::ArgoCd
+        | Requirement::Envoy => false,
     }
 }
 

@@ -2,6 +2,7 @@
 //! straight to the listener.
 
 mod argo_cd;
+mod envoy;
 mod failures;
 mod host_faults;
 mod idle_times;
@@ -10,6 +11,7 @@ mod preview;
 mod writes;
 
 use std::net::{Ipv4Addr, SocketAddrV4};
+use std::time::{Duration, Instant};
 
 use allotment_fields::Fields as _;
 use futures::future::join_all;
@@ -22,6 +24,9 @@ use super::until;
 use crate::garden::Verb;
 use crate::harness::{eventually, kube_apiserver_in_soak};
 use crate::teams::Fixture;
+
+/// The time after which the listener redirects a program although its Pods have not started.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(14);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn copy_starts_asleep_and_a_visit_starts_only_its_new_version() {
@@ -52,7 +57,7 @@ async fn copy_starts_asleep_and_a_visit_starts_only_its_new_version() {
 
     // The Pods cannot start yet, so the browser must get the page.
     let paused = host.pause().await;
-    let programs = join_all((0..20).map(|number| assert_redirected(&listener, &preview, number)));
+    let programs = join_all((0..20).map(|number| assert_redirected(&listener, &preview, &host, number)));
     let browser = async {
         preview.wait_for_reason("Waking").await;
         let page = listener.visit(&preview.host_name, Visitor::Browser, "/").await;
@@ -63,9 +68,9 @@ async fn copy_starts_asleep_and_a_visit_starts_only_its_new_version() {
     };
     tokio::join!(programs, browser);
 
+    preview.wait_for_routes(&host, Backend::Pods).await;
     assert_eq!(host.count_starts("main:2").await, 1);
     assert_eq!(host.count_starts("main:1").await, 1, "only the source runs the old version");
-    preview.wait_for_routes(&host, Backend::Pods).await;
     assert_eq!(preview.ingress_copy(&host).await.entry("metadata.annotations", REWRITE), Some("/$2"));
     assert!(preview.route_copy(&host).await.to_string().contains("URLRewrite"));
     assert_own_routes_are_unchanged(&preview).await;
@@ -73,10 +78,16 @@ async fn copy_starts_asleep_and_a_visit_starts_only_its_new_version() {
 }
 
 /// Sends a GET or a POST, which waits for the Pods.
-async fn assert_redirected(listener: &Listener, preview: &Preview, number: usize) {
+async fn assert_redirected(listener: &Listener, preview: &Preview, host: &Host, number: usize) {
     let visitor = if number.is_multiple_of(2) { Visitor::Program } else { Visitor::Form };
     let target = format!("/api/orders?number={number}");
+
+    let sent = Instant::now();
     let response = listener.visit(&preview.host_name, visitor, &target).await;
+    if sent.elapsed() < WAIT_TIMEOUT {
+        assert_eq!(host.count_starts("main:2").await, 1, "the redirect has come before the Pod");
+    }
+
     assert_eq!(response.status, 307, "{response:?}");
     assert_eq!(response.header("location"), target);
     assert_eq!(response.header("cache-control"), "no-store");

@@ -20,7 +20,8 @@ pub(super) struct Listener {
     pub(super) published: SocketAddrV4,
     /// The address at which the host's Pods reach their clusters. Nothing connects to it.
     pub(super) platform: SocketAddrV4,
-    bound: SocketAddrV4,
+    /// The address that gets the requests.
+    pub(super) bound: SocketAddrV4,
 }
 
 #[derive(Clone, Copy)]
