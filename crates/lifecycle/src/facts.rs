@@ -187,13 +187,14 @@ pub struct Backends {
     pub cause: Option<String>,
 }
 
-/// The party that runs the cluster's Pods on its host.
+/// Whether this platform runs the cluster's Pods on its host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Custody {
-    Nobody,
-    /// The host's syncer in this platform.
+    /// The host's syncer does not have the cluster yet, as after a start or a move. Its Pods may still run.
+    AwaitingHandover,
+    /// The host's syncer in this platform has the cluster.
     Synced,
-    /// Another instance of the platform, which holds the host.
+    /// Another instance of the platform holds the host.
     Taken,
 }
 

@@ -16,7 +16,7 @@ impl Decision<'_> {
                 self.plan.handover = Handover::Withdraw;
                 self.plan.effects.push(Effect::MarkPodsUnknown);
             }
-            Custody::Nobody => match self.facts.takeover.clone().ok_or(Need::Takeover)? {
+            Custody::AwaitingHandover => match self.facts.takeover.clone().ok_or(Need::Takeover)? {
                 Some(takeover) if self.record.checked_takeover.as_ref() != Some(&takeover) => {
                     self.check_takeover(takeover)?;
                 }

@@ -3,7 +3,7 @@
 use super::world::{self, Fact, NEW_HOST, OLD_HOST, World};
 use crate::{
     Custody, Drain, Effect, Handover, Holder, HostSearch, MoveOutcome, MoveStatus, Need, OtherHosts, Outcome, Phase,
-    RequestedMove, Search, Selection, StoppedPods, Task,
+    Question, Reception, RequestedMove, Search, Selection, StoppedPods, Task,
 };
 
 fn copy() -> Need {
@@ -27,6 +27,27 @@ fn copying(mut world: World) -> World {
 
 fn has_discarded(world: &World) -> bool {
     world.effects.iter().any(|effect| matches!(effect, Effect::DiscardTransfer { attempt: Some(_), .. }))
+}
+
+#[test]
+fn visitors_of_an_awake_preview_wait_for_its_move() {
+    let mut world = World::new(world::preview());
+    world.set(Need::Answer(Question::HasUrls), Fact::Flag(true));
+    world.set(copy(), Fact::Outcome(Outcome::Running("copied 1 MiB".to_owned())));
+    world.settle_at(0);
+    world.intent.requested_move = RequestedMove::To(world::target());
+
+    // The Pods serve until the ingress controller has applied the routes.
+    for (second, stopped, reception) in [
+        (10, StoppedPods::None, Reception::Returning),
+        (14, StoppedPods::None, Reception::Returning),
+        (15, StoppedPods::All, Reception::Asleep),
+    ] {
+        world.record_activity(second);
+        world.settle_at(second);
+        assert_eq!((world.record.stopped_pods(), world.record.reception(&world.intent.sleep)), (stopped, reception));
+        assert_eq!(world.record.listening_since(), Some(world::at(10)));
+    }
 }
 
 #[test]
@@ -147,7 +168,7 @@ fn restore_ends_a_move_that_the_original_platform_has_finished() {
     let stalled = Fact::Outcome(Outcome::Stalled("host old has not taken the cluster up yet".to_owned()));
     world.set(check_hosts(), stalled.clone());
     world.set(Need::Outcome(Task::CheckTransfer { to: NEW_HOST.to_owned() }), stalled);
-    world.set(Need::Custody, Fact::Custody(Custody::Nobody));
+    world.set(Need::Custody, Fact::Custody(Custody::AwaitingHandover));
     world.set(Need::Takeover, Fact::Text(Some("today".to_owned())));
     world.set(Need::OtherHosts, Fact::OtherHosts(OtherHosts::Running(NEW_HOST.to_owned())));
 

@@ -64,7 +64,7 @@ pub(super) fn values_of(need: &Need) -> Vec<Fact> {
             [Backend::Ready, Backend::Starting, Backend::Failing, Backend::WithoutRoom].map(Fact::Backend).into()
         }
         Need::HoldId | Need::ContentId { .. } => vec![Fact::Text(Some("id".to_owned()))],
-        Need::Custody => [Custody::Synced, Custody::Nobody, Custody::Taken].map(Fact::Custody).into(),
+        Need::Custody => [Custody::Synced, Custody::AwaitingHandover, Custody::Taken].map(Fact::Custody).into(),
         Need::OtherHosts => {
             let found = [OtherHosts::Clear, OtherHosts::Checking, OtherHosts::Running(NEW_HOST.to_owned())];
             found.map(Fact::OtherHosts).into()

@@ -26,7 +26,7 @@ impl Lifecycle<'_> {
         if self.hosts.config(&self.cluster.host).is_some_and(|config| is_taken(&config)) {
             return Custody::Taken;
         }
-        if self.hosts.has_cluster(self.cluster) { Custody::Synced } else { Custody::Nobody }
+        if self.hosts.has_cluster(self.cluster) { Custody::Synced } else { Custody::AwaitingHandover }
     }
 
     /// Identifies the restore or takeover through which the platform has inherited the cluster.

@@ -203,6 +203,7 @@ async fn wait_for_kept(env: &TestEnv, matches: impl Fn(&str) -> bool) {
     let report = allot(env).env("KUBECONFIG", env.kubeconfig()).arg("doctor").output().expect("the command runs");
     let report = String::from_utf8_lossy(&report.stdout);
     assert!(matches(&report), "{report}");
+    assert!(report.contains("to return a cluster to newer data, drain its host"), "{report}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
