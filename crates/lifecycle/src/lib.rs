@@ -34,7 +34,7 @@ mod stored;
 mod tests;
 mod visits;
 
-pub use decide::{ROUTE_DELAY, STALL_TIMEOUT, decide};
+pub use decide::{READINESS_TIMEOUT, ROUTE_DELAY, STALL_TIMEOUT, decide};
 pub use facts::{
     Backends, Custody, Facts, HostHealth, HostSearch, Known, Need, OtherHosts, Outcome, Question, Search, Selection,
     Task,

@@ -144,7 +144,7 @@ impl Record {
         }
     }
 
-    /// Returns whether a Pod that runs to completion must wait for the Pods that ran before the sleep or the hold.
+    /// Returns whether a Pod that runs to completion must wait for the Pods that were ready before the sleep or the hold.
     pub fn holds_back_jobs(&self, now: Timestamp) -> bool {
         self.waking_since().is_some_and(|since| now.duration_since(since).unsigned_abs() < READINESS_TIMEOUT)
     }

@@ -26,7 +26,7 @@ use allotment_machinery::quantity::Quantity;
 use ipnet::IpNet;
 pub(crate) use traffic::AllowedAnnotations;
 
-pub(crate) use owner::Audience;
+pub(crate) use owner::{Audience, is_measured};
 
 /// The number of small CoreDNS Pods that the quotas of teams and clusters ignore: one that is terminating, and its replacement.
 pub(crate) const FREE_DNS_PODS: usize = 2;

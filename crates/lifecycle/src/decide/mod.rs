@@ -29,7 +29,7 @@ pub const ROUTE_DELAY: Duration = Duration::from_secs(5);
 pub const STALL_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
 /// The time after which a cluster is awake, even if some of its Pods do not become ready.
-pub(crate) const READINESS_TIMEOUT: Duration = Duration::from_secs(60);
+pub const READINESS_TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval at which an obstacle is checked again. It also covers the events that a syncer's restart loses.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The interval while a host is checked, or stops Pods.

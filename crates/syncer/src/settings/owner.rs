@@ -11,6 +11,11 @@ use super::Settings;
 const MEASURED: [(&str, &str); 4] =
     [("pods", "1M"), ("requests.cpu", "1M"), ("requests.memory", "1Pi"), ("requests.storage", "1Pi")];
 
+/// Returns whether the platform reports the use of a quota's entry for every cluster.
+pub(crate) fn is_measured(entry: &str) -> bool {
+    MEASURED.iter().any(|(measured, _)| *measured == entry)
+}
+
 /// The reader of the rejections, warnings and Events in a host's clusters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Audience {

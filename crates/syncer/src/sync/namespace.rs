@@ -18,7 +18,7 @@ use crate::names::{DELETE_AFTER, PLATFORM, Source};
 use crate::translate::environment::api_address;
 use crate::translate::namespace::API_SERVICE;
 use crate::translate::traffic::route::UNPUBLISHED_KINDS;
-use crate::translate::{dns, metrics, remove_annotation};
+use crate::translate::{dns, metrics, remove_annotation, usage_report};
 use crate::views::{Metadata, Service};
 
 /// The interval at which the copies that no watch covers are compared with their sources.
@@ -184,12 +184,9 @@ impl Scope<'_> {
     /// Copies the status of the host's ResourceQuota to the Cluster, where the cluster's users can read it.
     pub(super) async fn report_usage(&self) -> Result<()> {
         let quota = self.own_quota().filter(|quota| quota.has("status.used"));
-        let mut status = quota.map(|quota| quota.field("status").clone());
-        // The other entries exist only so that the host measures their use.
-        if let Some(hard) = status.as_mut().and_then(|status| status.field_mut("hard").as_object_mut()) {
-            hard.retain(|entry, _| self.settings.quota.contains_key(entry));
-        }
-        self.annotate_cluster(HOST_USAGE, status.map(|status| status.to_string())).await
+        let stopped = self.sleep().map(|record| record.stopped_pods()).unwrap_or_default();
+        let report = quota.map(|quota| usage_report::render(quota.field("status"), self.settings, stopped));
+        self.annotate_cluster(HOST_USAGE, report.map(|report| report.to_string())).await
     }
 }
 

@@ -14,17 +14,19 @@ use super::{Result, Scope, Work};
 use crate::names::{SOURCE_UID, Source};
 use crate::replica::webhook_pods;
 use crate::translate::stop::{Mark, is_stopped, runs_to_completion, stop_pod};
-use crate::translate::{dns, restarts};
+use crate::translate::{dns, readiness};
 use crate::views::Pod;
 
 /// The time for which changes of Pods are collected before the provider reconciles all of them.
 const REPORT_DELAY: Duration = Duration::from_millis(50);
 /// The interval at which a Job's Pod checks the servers of a waking cluster.
 const SERVERS_INTERVAL: Duration = Duration::from_millis(250);
+/// The time in which the Pods of a sleep or a wake usually change the usage, so that one write reports both changes.
+const USAGE_SETTLING_TIME: Duration = Duration::from_secs(2);
 
 impl Scope<'_> {
     /// Returns `None` if the record is unknown or damaged. The syncer then begins no stop, and resumes no Pod.
-    fn sleep(&self) -> Option<Record> {
+    pub(super) fn sleep(&self) -> Option<Record> {
         let cluster = self.syncer.leader.controllers()?.cluster(&self.cluster.key)?;
         Record::of(&cluster).ok()
     }
@@ -43,6 +45,9 @@ impl Scope<'_> {
                 (!dns::is_pod(&pod.namespace, &pod.name), webhooks.keys().all(|it| it.namespace != pod.namespace))
             });
             pods.into_iter().for_each(|pod| self.enqueue(&Work::Object(pod)));
+
+            // A sleep changes the report even if no Pod changes the usage.
+            self.syncer.queue.add_after(Work::Usage.key(&self.cluster.namespace), USAGE_SETTLING_TIME);
         }
         self.state.memory().pod_orders = orders;
         Ok(())
@@ -129,15 +134,13 @@ impl Scope<'_> {
 
     /// Delays a Pod that runs to completion until a waking cluster has its servers back, as a migration needs its database.
     pub(super) async fn wake_delay(&self, pod: &Object) -> Result<Option<Duration>> {
-        if !runs_to_completion(pod) || !self.sleep().is_some_and(|record| record.holds_back_jobs(self.now())) {
+        let now = self.now();
+        if !runs_to_completion(pod) || !self.sleep().is_some_and(|record| record.holds_back_jobs(now)) {
             return Ok(None);
         }
 
-        // A Pod that has never run may itself be waiting for the Job.
-        let is_returning = |other: &Object| {
-            let is_server = !runs_to_completion(other) && !other.is_terminating() && !is_finished(other);
-            (is_server && !other.is("Ready") && restarts::has_run_before(other)).then(String::new)
-        };
+        let is_returning =
+            |other: &Object| (!other.is_terminating() && readiness::is_returning(other, now)).then(String::new);
         let sources = &self.syncer.leader.replica.sources;
         let returning = sources.find_map(&self.cluster.tenant, Kind::Pod, is_returning).await;
         Ok(returning.map_err(ReconcileError::other)?.map(|_| SERVERS_INTERVAL))

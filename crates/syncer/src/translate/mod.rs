@@ -17,6 +17,7 @@ pub(crate) mod node_ports;
 pub(crate) mod objects;
 pub(crate) mod pod;
 pub(crate) mod pulls;
+pub(crate) mod readiness;
 pub(crate) mod registry;
 pub(crate) mod reset;
 pub(crate) mod restarts;
@@ -29,6 +30,7 @@ pub(crate) mod stop;
 pub(crate) mod tests;
 pub(crate) mod traffic;
 pub(crate) mod update;
+pub(crate) mod usage_report;
 pub(crate) mod volume_history;
 pub(crate) mod volumes;
 

@@ -12,7 +12,7 @@ use super::mirror::is_host_class;
 use super::registry::is_announcement;
 use super::stop::has_final_phase;
 use super::traffic::host_names;
-use super::{claim_deletion, restarts, room, volume_history};
+use super::{claim_deletion, readiness, restarts, room, volume_history};
 use crate::views::{Metadata, Service};
 
 /// Resets an object. Returns `false` if a copy must not have it.
@@ -72,6 +72,7 @@ fn copy_pod(pod: &mut Value) -> bool {
     let is_kept = reset_pod(pod);
     claim_deletion::forget_scheduling(pod);
     restarts::forget(pod);
+    readiness::forget(pod);
     if !has_final_phase(pod) {
         room::release(Kind::Pod, pod);
     }

@@ -10,7 +10,7 @@ use allotment_workloads::{Kind, Object, is_finished};
 use jiff::Timestamp;
 
 use super::reset::reset_pod;
-use super::{claim_deletion, images, items_mut, list_of, pick, restarts, status};
+use super::{claim_deletion, images, items_mut, list_of, pick, readiness, restarts, status};
 
 /// The exit code of a container whose result is not known.
 const KILLED: i64 = 137;
@@ -109,7 +109,12 @@ pub(crate) fn describe_running_work(pod: &Object) -> Option<String> {
 /// Takes a Pod one step toward the mark `goal`. `copy` is the last known state of its copy, unless that is gone.
 pub(crate) fn stop_pod(pod: &mut Value, goal: Mark, copy: Option<&Object>, now: Timestamp) {
     if !has_final_phase(pod) && !is_stopped(pod) {
-        let may_have_started = Mark::of(pod) == Some(Mark::Stopping) || pod.has("status.startTime");
+        let is_stopping = Mark::of(pod) == Some(Mark::Stopping);
+        if !is_stopping {
+            readiness::remember(pod, now);
+        }
+
+        let may_have_started = is_stopping || pod.has("status.startTime");
         match copy {
             Some(copy) if !is_finished(copy) => {
                 Mark::Stopping.set(pod);

@@ -177,14 +177,17 @@ async fn sync_pods(host: &Client, started: &mut Vec<String>) -> kube::Result<()>
             pods.patch_status(&name, &PatchParams::default(), &Patch::Merge(json!({"status": status}))).await?;
         } else if pod["status"]["phase"] == "Pending" {
             let image = pod["spec"]["containers"][0]["image"].as_str().unwrap_or_default();
-            let (phase, ready) = if image == "finishes" { ("Succeeded", "False") } else { ("Running", "True") };
+            let (phase, ready) = match image {
+                "finishes" => ("Succeeded", "False"),
+                "unready" => ("Running", "False"),
+                _ => ("Running", "True"),
+            };
             let mut status = json!({"phase": phase, "startTime": pod["metadata"]["creationTimestamp"],
                 "podIP": "10.1.0.1", "podIPs": [{"ip": "10.1.0.1"}], "conditions": [{"type": "Ready", "status": ready}]});
-            // The syncer learns from a container's status that a stopped Pod has run before.
-            if image.starts_with("slow:") {
+            if image == "unready" {
                 let running = json!({"running": {"startedAt": pod["metadata"]["creationTimestamp"]}});
                 status["containerStatuses"] = json!([{"name": pod["spec"]["containers"][0]["name"], "image": image,
-                    "imageID": "", "ready": true, "restartCount": 0, "state": running}]);
+                    "imageID": "", "ready": false, "restartCount": 0, "state": running}]);
             }
             pods.patch_status(&name, &PatchParams::default(), &Patch::Merge(json!({"status": status}))).await?;
             started.push(image.to_owned());

@@ -1,5 +1,6 @@
 //! The two idle times of a preview, and the backends that keep it awake.
 
+use allotment_api::names::HOST_USAGE;
 use allotment_fields::Fields as _;
 use serde_json::{Value, json};
 
@@ -7,7 +8,7 @@ use super::listener::{Listener, Visitor};
 use super::preview::{Backend, GATEWAY_API, GATEWAY_GROUP, Preview, add_host, ingress, manifest};
 use crate::garden::Verb;
 use crate::harness::embedded_only;
-use crate::lifecycle::{add_purpose, admin, request};
+use crate::lifecycle::{add_purpose, admin, cluster_of, request};
 use crate::steady_state::wait_until_writes_end;
 use crate::teams::Fixture;
 use crate::traffic::install;
@@ -92,6 +93,14 @@ async fn sleeping_previews_cause_no_writes() {
         preview.wait_for_reason("Idle").await;
     }
     wait_until_writes_end(&used.admin.0).await;
+
+    // A real host corrects its counts of objects minutes later, which must change no report.
+    for preview in [&unused, &used] {
+        let cluster = cluster_of(&preview.admin, &preview.name).await;
+        let report = cluster.entry("metadata.annotations", HOST_USAGE).expect("a report");
+        let report: Value = serde_json::from_str(report).expect("JSON");
+        assert_eq!((&report["used"]["pods"], &report["used"]["services"]), (&json!("0"), &Value::Null), "{report}");
+    }
 }
 
 async fn wait_until_kept_awake(preview: &Preview, object: &str) {

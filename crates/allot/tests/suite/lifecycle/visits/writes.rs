@@ -6,7 +6,7 @@ use super::listener::{Listener, Visitor};
 use super::preview::{Backend, Preview, add_host, manifest, workload};
 use crate::garden::{Verb, builtin};
 use crate::lifecycle::host::Host;
-use crate::lifecycle::{pod_spec, until};
+use crate::lifecycle::{pod_spec, run_pod, until};
 use crate::teams::Fixture;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -31,9 +31,10 @@ async fn check_job(fixture: &Fixture, host: &Host) {
     until("the application runs", async || host.count_starts("migrated:1").await == 1).await;
 }
 
-/// Neither a Job nor a visitor gets ahead of a server that is slow to start.
+/// Neither a Job nor a visitor gets ahead of a server that is slow to start. A server that was not ready delays no Job.
 async fn check_slow_server(fixture: &Fixture, host: &Host, listener: &Listener) {
     let preview = Preview::awake(fixture, host, "slow").await;
+    run_pod(&preview.user.0, "broken", pod_spec("unready", "Always"), "Running").await;
     preview.idle_until(fixture, "Idle").await;
     let paused = host.pause().await;
 
@@ -47,6 +48,8 @@ async fn check_slow_server(fixture: &Fixture, host: &Host, listener: &Listener) 
 
     drop(paused);
     until("the Job runs", async || host.count_starts("hook").await == 1).await;
+    // The wake itself waits a minute for the broken server, and its end would release any Job.
+    preview.wait_for_reason("Waking").await;
 }
 
 async fn check_webhook(fixture: &Fixture, host: &Host) {
