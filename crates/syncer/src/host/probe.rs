@@ -81,11 +81,16 @@ soon() {
     busybox sleep 0.3 || busybox sleep 1
   done
 }
+check_ingress() {
+  soon is_denied "$TARGET" 8081 || return
+  echo ingress
+  is_refused "$TARGET" && echo rejects-new-pods
+}
 can_visit() { [ -n "$VISIT_PORT" ] && connects "$PLATFORM_IP" "$VISIT_PORT"; }
 {
   soon connects "$PLATFORM_IP" "$PLATFORM_PORT" && echo platform &
   soon connects "$TARGET" 8080 && echo open
-  soon is_denied "$TARGET" 8081 && echo ingress && is_refused "$TARGET" && echo rejects-new-pods &
+  check_ingress &
   soon is_denied "$TARGET" 8082 && echo egress && resolves && echo dns &
   resolves && echo early-dns &
   can_visit && soon is_denied "$TARGET" 8082 && can_visit && echo visits-open &
