@@ -113,7 +113,7 @@ impl HostNamespace<'_> {
         if object.is_terminating() { Ok(()) } else { self.api.delete(kind, object, None).await }
     }
 
-    /// Deletes the Pods that could take long to stop. A cluster that is gone counts in no quota, and needs no clean exit.
+    /// Deletes the Pods that could take long to stop. A cluster that is gone needs no clean exit.
     ///
     /// A kubelet keeps the grace period with which it began a stop, so earlier deletions must respect this limit too.
     pub(crate) async fn shorten_grace_periods(&self) -> Result<()> {

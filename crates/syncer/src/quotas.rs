@@ -7,7 +7,7 @@
 //! 2. The first [`FREE_DNS_PODS`] small Pods of CoreDNS pass, because a full quota must not break DNS.
 //! 3. For each quota, the check sums the stored objects of the clusters that the quota covers. Objects that sleep or
 //!    wait for room do not count ([`crate::translate::room`]).
-//!    A team's sum also has the storage of its snapshots.
+//!    A team's sum also has the storage of its snapshots, and the Pods that outlast their stored objects ([`stopping`]).
 //! 4. [`crate::budget`] compares that sum, plus the object, with the limit of each resource.
 //!
 //! Admission runs the check when an object is created or grows, and rejects the write. The syncer runs it again before
@@ -19,10 +19,11 @@
 //! new Pod of a cluster that awaits a visit, until the syncer marks it as sleeping. `sync::gate` then keeps the excess
 //! off the host.
 //!
-//! The stored objects are the only record of the usage, so no crash can leave a counter wrong.
+//! The usage is derived from the stored objects and the hosts' Pods, so no crash can leave a counter wrong.
 
 mod report;
 mod snapshots;
+mod stopping;
 mod unstarted;
 
 use std::borrow::Cow;
@@ -70,6 +71,8 @@ struct Limit {
     unstarted: Vec<UnstartedCluster>,
     /// The storage that the data of snapshots reserves.
     snapshots: Amounts,
+    /// The namespace of the team, if the quota is a team's.
+    team: Option<String>,
 }
 
 /// An object that asks for room.
@@ -175,6 +178,13 @@ impl VirtualClusters {
             if let Some(excess) = budget.find_excess(&requested) {
                 return Ok(Some(excess));
             }
+
+            if kind == Kind::Pod
+                && let Some(team) = &limit.team
+                && let Some(excess) = self.find_excess_with_stopping_pods(team, &budget, &requested).await?
+            {
+                return Ok(Some(excess));
+            }
         }
         Ok(None)
     }
@@ -227,7 +237,8 @@ impl VirtualClusters {
             if let Some(hard) = index.cluster_quota(&key) {
                 let subject = format!("cluster {}", request.name);
                 let accounts = vec![own.clone()];
-                all.push(Limit { subject, hard, accounts, unstarted: Vec::new(), snapshots: Amounts::default() });
+                let snapshots = Amounts::default();
+                all.push(Limit { subject, hard, accounts, unstarted: Vec::new(), snapshots, team: None });
             }
             all.extend(self.team_limit(index, &request.namespace));
             // A quota without amounts limits nothing, so it needs no lock and no sums.
@@ -257,7 +268,8 @@ impl VirtualClusters {
         }
         let subject = format!("team {}", team.project.name_any());
         let snapshots = snapshots::storage(index.snapshot_storage(namespace));
-        Some(Limit { subject, hard: quota.resources.clone(), accounts, unstarted, snapshots })
+        let team = Some(namespace.to_owned());
+        Some(Limit { subject, hard: quota.resources.clone(), accounts, unstarted, snapshots, team })
     }
 
     /// Sums what the stored objects of one kind use in all clusters that a quota covers.

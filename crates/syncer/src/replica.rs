@@ -44,6 +44,7 @@ use crate::names::{SOURCE_UID, Source, VirtualCluster, digest};
 use crate::relay::HostPod;
 use crate::translate::mirror::is_host_class;
 use crate::translate::traffic;
+use crate::usage::Amounts;
 
 /// The message that a tenant gets for any failure of its host. The ProviderConfig's conditions have the cause.
 pub(crate) const HOST_UNAVAILABLE: &str =
@@ -76,6 +77,18 @@ pub trait Directory: Send + Sync + 'static {
 pub(crate) trait LeaderTerm: Send + Sync {
     /// Lets no cluster with running Pods listen for visits any more, and waits until the hosts have applied that.
     async fn return_routes(&self);
+
+    /// Returns the Pods of a team's namespace that take long to stop, on all hosts.
+    fn stopping_pods(&self, team: &str) -> Vec<StoppingPod>;
+}
+
+/// The copy of a Pod that is terminating on a host.
+pub(crate) struct StoppingPod {
+    /// Its cluster, which may be gone.
+    pub(crate) tenant: Tenant,
+    pub(crate) source: Source,
+    pub(crate) source_uid: String,
+    pub(crate) amounts: Amounts,
 }
 
 /// The virtual clusters of one replica.
@@ -170,10 +183,13 @@ impl VirtualClusters {
     ///
     /// It takes up to 15 seconds, and returns at once if no such route leads to the listener for visits.
     pub async fn return_routes(&self) {
-        let term = self.term.lock().ignore_poison().as_ref().and_then(Weak::upgrade);
-        if let Some(term) = term {
+        if let Some(term) = self.term() {
             term.return_routes().await;
         }
+    }
+
+    pub(crate) fn term(&self) -> Option<Arc<dyn LeaderTerm>> {
+        self.term.lock().ignore_poison().as_ref()?.upgrade()
     }
 
     pub(crate) fn server(&self) -> Option<ApiServer> {

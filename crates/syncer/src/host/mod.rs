@@ -16,6 +16,7 @@ mod shared_services;
 mod startup;
 mod status;
 mod stop;
+mod term;
 mod verdict;
 pub(crate) mod visits;
 

@@ -5,13 +5,11 @@ use std::time::Duration;
 use allotment_controllers::Controllers;
 use allotment_lifecycle::{Phase, ROUTE_DELAY, Record};
 use allotment_machinery::sync::IgnorePoison as _;
-use allotment_macros::async_impl;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 use super::Hosts;
 use crate::names::VirtualCluster;
-use crate::replica::LeaderTerm;
 
 /// With [`ROUTE_DELAY`], this takes half of the 30 seconds that a Pod has to stop.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -32,11 +30,8 @@ impl Hosts {
         let routes = self.syncer(&cluster.host).map(|syncer| syncer.published_routes(cluster)).unwrap_or_default();
         record.listening_since().is_some() || routes.iter().any(|route| route.leads_to_listener)
     }
-}
 
-#[async_impl]
-impl LeaderTerm for Hosts {
-    async fn return_routes(&self) {
+    pub(super) async fn hand_back_routes(&self) {
         let has_term_ended = self.tasks.stopping().is_cancelled();
         let Some(controllers) = self.leader.controllers().filter(|_| !has_term_ended) else { return };
 

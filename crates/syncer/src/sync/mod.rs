@@ -40,6 +40,7 @@ mod shared_services;
 mod sleep;
 mod snapshot_data;
 mod state;
+mod stopping_pods;
 mod sweep;
 #[cfg(test)]
 mod tests;
@@ -143,6 +144,7 @@ pub(crate) struct Syncer {
     clusters: Mutex<Clusters>,
     host_names: Mutex<HostNames>,
     nodes: Mutex<network_policies::Nodes>,
+    stops: Mutex<stopping_pods::Stops>,
     requests: Arc<Semaphore>,
     /// Whether the cache has all of the host's objects.
     is_listed: AtomicBool,
@@ -185,6 +187,7 @@ impl Syncer {
             clusters: Default::default(),
             host_names: Default::default(),
             nodes: Mutex::default(),
+            stops: Mutex::default(),
             requests,
             is_listed: AtomicBool::new(false),
             service_ranges: Default::default(),

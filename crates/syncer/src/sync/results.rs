@@ -28,7 +28,7 @@ enum Step {
 impl Scope<'_> {
     /// Deletes a copy at once if its own grace period would outlast its cluster. Returns whether it has.
     ///
-    /// The Pods of a destroyed cluster count in no quota. A kubelet never shortens a stop that it has begun, so the
+    /// Such a Pod would only use up the quota of its team. A kubelet never shortens a stop that it has begun, so the
     /// first deletion must have the limit.
     pub(super) async fn end_copy_with_cluster(&self, copy: &Object) -> kube::Result<bool> {
         let now = self.syncer.leader.env.now();

@@ -187,6 +187,9 @@ impl Syncer {
         if ROUTE_KINDS.contains(&kind) {
             self.observe_host_names(kind, object);
         }
+        if kind == Kind::Pod {
+            self.observe_stop(object);
+        }
         if kind == Kind::Node && self.cache.text(kind, "", object.name()).is_none() {
             self.observe_node(object.name(), None);
         }

@@ -93,7 +93,7 @@ fn copy_waits_for_its_quota_and_a_move_back_needs_consent() {
     platform.allot("host drain spare --accept-older-volumes");
     dev.wait_for("exec db-0 -- busybox ls /volume", "older");
     assert!(dev.run(CLAIM_EVENTS).contains("now has the volume that was last used at"));
-    // A destroyed cluster counts in no quota, so its Pods must not get their whole grace period.
+    // The Pods of a destroyed cluster must not use up their team's quota for their whole grace period.
     dev.run(&format!(
         r#"run slow --image={BUSYBOX} --overrides={{"spec":{{"terminationGracePeriodSeconds":3600}}}} -- sleep 1d"#
     ));

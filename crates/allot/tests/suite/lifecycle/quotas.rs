@@ -1,15 +1,16 @@
 //! Quotas on the paths that pass no admission.
 
+use allotment_api::requests::Cluster;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use k8s_openapi::api::node::v1::RuntimeClass;
 use kube::Api;
-use kube::api::PostParams;
+use kube::api::{DeleteParams, PostParams};
 use serde_json::json;
 
 use super::host::{Host, config};
-use super::{admin, forbid_clusters, pod_spec, request, run_pod, values, wait_for_event, wait_for_phase};
+use super::{admin, cluster_of, forbid_clusters, pod_spec, request, run_pod, values, wait_for_event, wait_for_phase};
 use crate::garden::{User, Verb, builtin};
-use crate::harness::{create, kube_apiserver_in_soak};
+use crate::harness::{create, kube_apiserver_in_soak, until};
 use crate::teams::Fixture;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -41,6 +42,27 @@ async fn copy_waits_for_room_and_default_requests_count() {
     jane.can("undelete cluster dev", "Undeleted");
     jane.sees("explain cluster dev", "Pod default/web cannot start: exceeded quota: team shop").await;
     assert_eq!(host.count_starts("web").await, 2);
+
+    // A Pod that still stops on the host keeps its room, although its object and then its cluster are gone.
+    let pods = Api::<Pod>::default_namespaced(jane.cluster("dev").await);
+    let at_once = DeleteParams::default().grace_period(0);
+    pods.delete("web", &at_once).await.expect("the waiting Pod exists");
+    let dry_run = PostParams { dry_run: true, ..PostParams::default() };
+    let lacks_room =
+        async || pods.create(&dry_run, &second).await.is_err_and(|error| error.to_string().contains("still stopping"));
+
+    let kubelet = host.pause().await;
+    Api::<Pod>::default_namespaced(copy).delete("web", &at_once).await.expect("the running Pod exists");
+    until("the deleted Pod counts", &lacks_room).await;
+
+    let admin = admin(&fixture).await;
+    let name = cluster_of(&admin, "copy").await["metadata"]["name"].take();
+    jane.can("delete cluster copy --now", "");
+    until("the Cluster is gone", async || !values::<Cluster>(&admin.0, "/metadata/name").await.contains(&name)).await;
+    until("the destroyed cluster's Pod counts", &lacks_room).await;
+
+    drop(kubelet);
+    until("the room is free", async || pods.create(&dry_run, &second).await.is_ok()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
