@@ -13,17 +13,17 @@ const SYNCER_SEEDS: [u64; 10] = [15, 54, 109, 49, 10, 81, 89, 112, 1, 9];
 
 /// For each bug, a seed that finds it and part of the expected violation.
 const FOUND_AT: [(Bug, u64, &str); 14] = [
-    (Bug::LostUpdate, 10, "lost the record of"),
-    (Bug::DoubleGrant, 2, "was replaced by another"),
+    (Bug::LostUpdate, 8, "lost the record of"),
+    (Bug::DoubleGrant, 1, "was replaced by another"),
     (Bug::RevokeForgotten, 3, "bindings.rbac.authorization.k8s.io"),
-    (Bug::StaleRead, 90, "released live ClusterRequest"),
+    (Bug::StaleRead, 3, "released live ClusterRequest"),
     (Bug::EventDropped, 20, "is stuck terminating"),
     (Bug::WriteForgotten, 7, "was never a tenant of its Grant's Cluster"),
     (Bug::StatusBeforeGrant, 1, "reports Granted but has no Grant"),
     (Bug::FinalizerDropped, 3, "but its ServiceAccount remains"),
     (Bug::PrefixShared, 1, "has overlapping prefixes"),
     (Bug::RoomMiscounted, 1, "tenants, but its limit is"),
-    (Bug::TokenKept, 2, "outlived its AccessRequest"),
+    (Bug::TokenKept, 3, "outlived its AccessRequest"),
     (Bug::QuarantineForgotten, 1, "lost the record of"),
     (Bug::ProfileFinalizerDropped, 1, "was deleted while Shoots use it"),
     (Bug::RenderingForgotten, 45, "remains although it is unused"),
