@@ -110,7 +110,7 @@ async fn team_copies_a_snapshot_that_outlives_its_source() {
         let holder = User(client_with_token(kubeconfig, token.trim_matches('"')).await);
         assert_eq!(code(holder.send(&Get, &fixture).await), expected);
     }
-    run("create cluster base --from golden", 1, "different spec");
+    run("create cluster base --from golden", 1, "different spec.snapshotRef;");
     run("create cluster newer --from golden --version 1.36", 2, "SnapshotVersionMismatch");
     run("cp backup base unused", 1, "allot create snapshot");
     let direct = check_other_teams(&env, &admin).await;

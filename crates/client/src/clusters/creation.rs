@@ -21,7 +21,7 @@ use tokio::time::Instant;
 use crate::calls::errors;
 use crate::calls::scope::{Scope, post_params};
 use crate::calls::wait::{self, WaitStatus};
-use crate::clusters::request_spec::DEFAULT_PURPOSE;
+use crate::clusters::request_spec::{DEFAULT_PURPOSE, differing_fields};
 use crate::clusters::{request_status, requests};
 use crate::snapshots::snapshot_objects;
 use crate::teams::team_list::{default_purpose, suggest_namespaces};
@@ -52,7 +52,6 @@ pub async fn ensure_request(
     flags: &ClusterRequestSpec,
     annotations: &[(&str, &str)],
 ) -> anyhow::Result<bool> {
-    let has_flags = flags.selection() != ClusterRequestSpec::default();
     let mut desired = ClusterRequest::new(name, flags.clone());
     desired.labels_mut().insert(MANAGED_BY.0.to_owned(), MANAGED_BY.1.to_owned());
     for &(key, value) in annotations {
@@ -89,21 +88,7 @@ pub async fn ensure_request(
             withdraw(scope, &existing).await?;
             note(&describe_replacement(name, &existing.spec, &desired.spec));
         }
-        Some(existing)
-            if (existing.spec.selection() != desired.spec.selection() && has_flags)
-                || (nodes.is_some() && existing.spec.nodes.is_none())
-                || flags
-                    .snapshot_ref
-                    .as_ref()
-                    .is_some_and(|wanted| !snapshot_objects::is_named_by(&existing, wanted)) =>
-        {
-            bail!(request_status::conflict(
-                &scope.namespace,
-                name,
-                &existing.spec,
-                if has_flags { &desired.spec } else { &existing.spec }
-            ))
-        }
+        Some(existing) if let Some(conflict) = find_conflict(scope, &existing, flags, &desired.spec) => bail!(conflict),
         Some(existing) if flags.api_groups.iter().any(|it| !existing.spec.api_groups.contains(it)) => {
             bail!(
                 "ClusterRequest {namespace}/{name} already exists with other API groups; choose another name, or add \
@@ -130,6 +115,28 @@ pub async fn ensure_request(
     }
     requests::create(scope, desired).await?;
     Ok(true)
+}
+
+/// Returns the error message if the flags ask for something that an existing cluster cannot become.
+///
+/// `desired` has the flags with their defaults.
+fn find_conflict(
+    scope: &Scope,
+    existing: &ClusterRequest,
+    flags: &ClusterRequestSpec,
+    desired: &ClusterRequestSpec,
+) -> Option<String> {
+    let has_selection = flags.selection() != ClusterRequestSpec::default();
+    let mut required = if has_selection { desired.selection() } else { existing.spec.selection() };
+
+    // A cluster that has nodes is scaled instead.
+    required.nodes = flags.nodes.filter(|_| existing.spec.nodes.is_none());
+    required.snapshot_ref = flags.snapshot_ref.clone().filter(|it| !snapshot_objects::starts_from(existing, it));
+
+    if differing_fields(&existing.spec, &required).is_empty() {
+        return None;
+    }
+    Some(request_status::conflict(&scope.namespace, &existing.name_any(), &existing.spec, &required))
 }
 
 /// Makes a new request with settings for its sleep ask for a virtual cluster, because no other can sleep.

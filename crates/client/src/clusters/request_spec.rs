@@ -1,5 +1,7 @@
 //! Builds the parts of a ClusterRequest from what a user typed.
 
+use std::collections::BTreeSet;
+
 use allotment_api::names;
 use allotment_api::requests::ClusterRequestSpec;
 use allotment_api::traits::TraitEntry;
@@ -25,9 +27,33 @@ pub fn unnamed_manifest(spec: &ClusterRequestSpec) -> anyhow::Result<Value> {
     Ok(json!({"apiVersion": names::API_VERSION, "kind": "ClusterRequest", "metadata": {}, "spec": spec}))
 }
 
+/// Returns the JSON names of the fields in which `stored` is not as `desired`, in alphabetical order.
+///
+/// Outside the selection, a field that `desired` omits can have any value.
+pub(crate) fn differing_fields(stored: &ClusterRequestSpec, desired: &ClusterRequestSpec) -> Vec<String> {
+    let mut fields = BTreeSet::new();
+    for spec in [json!(desired), json!(stored.selection())] {
+        fields.extend(spec.as_object().into_iter().flat_map(|spec| spec.keys().cloned()));
+    }
+
+    let stored = json!(stored);
+    let desired = json!(desired);
+    fields.into_iter().filter(|field| stored.get(field) != desired.get(field)).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_selection_differs_by_omission() {
+        let spec = |spec: Value| serde_json::from_value::<ClusterRequestSpec>(spec).unwrap();
+        let stored = spec(json!({"purposes": ["mcp"], "prefix": "shop-", "lifetime": "1h"}));
+        let desired = spec(json!({"purposes": ["mcp"], "nodes": 1, "snapshotRef": {"name": "golden"}}));
+
+        assert_eq!(differing_fields(&stored, &desired), ["nodes", "prefix", "snapshotRef"]);
+        assert_eq!(differing_fields(&stored, &stored.selection()), [""; 0]);
+    }
 
     #[test]
     fn parses_trait_modifiers() {

@@ -15,6 +15,7 @@ use futures::future::LocalBoxFuture;
 use kube::{Api, ResourceExt};
 
 use crate::calls::wait::{Deadline, WaitStatus, until_with};
+use crate::clusters::request_spec::differing_fields;
 use crate::connection::PlatformClient;
 use crate::hosts;
 
@@ -34,9 +35,8 @@ pub fn wait<'a>(
         let check = |request: &ClusterRequest| if give_up(request) { WaitStatus::Done } else { readiness(request) };
         let inspect = async |request: &ClusterRequest| {
             let cluster = cluster(platform, request).await?;
-            let health = conditions::find(&cluster.status.as_ref()?.conditions, ConditionType::ClusterHealthy)?;
-            let text = format!("waiting for Cluster {}: {}", cluster.name_any(), health.message);
-            (health.status != "True" && !health.message.is_empty()).then_some(WaitStatus::Pending(text))
+            let problem = health_problem(&cluster)?;
+            Some(WaitStatus::Pending(format!("waiting for Cluster {}: {problem}", cluster.name_any())))
         };
         let waited = until_with(api, name, deadline, check, inspect).await;
         waited.map_err(|failure| Failure {
@@ -44,6 +44,12 @@ pub fn wait<'a>(
             ..failure
         })
     })
+}
+
+/// Returns why a Cluster is not healthy, if its provider has said so.
+pub(crate) fn health_problem(cluster: &Cluster) -> Option<&str> {
+    let health = conditions::find(&cluster.status.as_ref()?.conditions, ConditionType::ClusterHealthy)?;
+    (health.status != "True" && !health.message.is_empty()).then_some(&health.message)
 }
 
 /// Returns the status if it denies the current spec, or says that waiting does not help.
@@ -82,26 +88,29 @@ fn check(request: &ClusterRequest, advice: &[String]) -> Outcome {
     Err(Failure::new(Code::Denied, message))
 }
 
-/// Returns the error message for a request that exists with another spec.
+/// Returns the error message for a request that exists with another spec. It names the fields that differ.
 pub fn conflict(namespace: &str, name: &str, stored: &ClusterRequestSpec, desired: &ClusterRequestSpec) -> String {
+    let fields = differing_fields(stored, desired);
+    let mut difference = format!("spec.{}", fields.join(" and spec."));
+
     let stored = serde_json::json!(stored.selection());
     let desired = serde_json::json!(desired.selection());
-    let mut fields = [&desired, &stored].into_iter().filter_map(|spec| spec.as_object()).flat_map(|spec| spec.keys());
-    let field = fields.find(|field| stored[field.as_str()] != desired[field.as_str()]);
-    let version = desired["kubernetes"]["version"].as_str().filter(|_| field.is_some_and(|it| it == "kubernetes"));
-    let parse = allotment_core::requests::Version::parse;
-    let version = version.filter(|it| parse(it) > stored["kubernetes"]["version"].as_str().and_then(parse));
-    let upgrade = version.map(|it| format!("run `allot upgrade cluster {name} -n {namespace} --version {it}`, "));
-    let mut field = field.map(|field| format!(".{field}")).unwrap_or_default();
     let asks_for_pods =
         |spec: &serde_json::Value| spec["traits"].as_array().into_iter().flatten().any(|it| it["trait"] == COMPUTE);
     if asks_for_pods(&desired) && !asks_for_pods(&stored) {
-        field += ": it was created without --pods, which cannot be added later";
+        difference += ": it was created without --pods, which cannot be added later";
     }
+
+    // An upgrade helps only if nothing else differs.
+    let version = desired["kubernetes"]["version"].as_str().filter(|_| fields == ["kubernetes"]);
+    let parse = allotment_core::requests::Version::parse;
+    let version = version.filter(|it| parse(it) > stored["kubernetes"]["version"].as_str().and_then(parse));
+    let upgrade = version.map(|it| format!("run `allot upgrade cluster {name} -n {namespace} --version {it}`, "));
     let upgrade = upgrade.unwrap_or_default();
+
     format!(
-        "ClusterRequest {namespace}/{name} already exists with a different spec{field}; {upgrade}choose another name, or \
-         delete it with `allot delete cluster {name} -n {namespace}`"
+        "ClusterRequest {namespace}/{name} already exists with a different {difference}; {upgrade}choose another name, \
+         or delete it with `allot delete cluster {name} -n {namespace}`"
     )
 }
 

@@ -12,6 +12,7 @@ use serde_json::json;
 
 use crate::calls::errors;
 use crate::calls::scope::{Scope, post_params};
+use crate::clusters::request_spec::differing_fields;
 use crate::clusters::request_status;
 
 /// The denial of a request that can succeed once another one is deleted.
@@ -41,8 +42,7 @@ pub async fn create(scope: &Scope, mut desired: ClusterRequest) -> anyhow::Resul
         }
         Err(error) if is_conflict(&error) => {
             let stored = api.get(&name).await.map_err(failed)?.spec;
-            let is_same =
-                stored.selection() == desired.spec.selection() && first_difference(&desired.spec, &stored).is_none();
+            let is_same = differing_fields(&stored, &desired.spec).is_empty();
             ensure!(is_same, request_status::conflict(&scope.namespace, &name, &stored, &desired.spec));
         }
         Err(kube::Error::Api(status))
@@ -90,7 +90,5 @@ pub async fn scale(scope: &Scope, request: &ClusterRequest, nodes: i32) -> anyho
 /// Returns the first field outside the selection that is set in `desired`, and has another value in `stored`.
 fn first_difference(desired: &ClusterRequestSpec, stored: &ClusterRequestSpec) -> Option<String> {
     // Admission can complete the selection.
-    let desired = json!(desired.clone().with_selection(stored));
-    let stored = json!(stored);
-    desired.as_object()?.iter().find(|(field, value)| stored[field.as_str()] != **value).map(|(field, _)| field.clone())
+    differing_fields(stored, &desired.clone().with_selection(stored)).into_iter().next()
 }

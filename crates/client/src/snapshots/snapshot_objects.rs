@@ -5,10 +5,12 @@ use allotment_api::requests::{ClusterRequest, ClusterSnapshot, ObjectRef, Purpos
 use allotment_core::requests::named_snapshot;
 use allotment_core::snapshots::volume_progress;
 use allotment_core::snapshots::volumes::DataIndex;
+use allotment_core::write::ObjectKey;
 use allotment_framework::is_conflict;
 use allotment_machinery::names::{dns1123_label, dns1123_subdomain};
 use allotment_system::exit::{Code, Failure};
 use allotment_system::terminal::note;
+use allotment_views::request::granted;
 use allotment_views::snapshots::{SnapshotSummary, deletion_warning};
 use anyhow::anyhow;
 use kube::ResourceExt as _;
@@ -38,10 +40,16 @@ pub async fn get(reader: &impl Reader, namespace: &str, name: &str) -> anyhow::R
     }
 }
 
-/// Returns whether a request names this snapshot, with or without its namespace.
-pub fn is_named_by(request: &ClusterRequest, snapshot: &ObjectRef) -> bool {
-    let namespace = snapshot.namespace.as_ref().or(request.metadata.namespace.as_ref());
-    named_snapshot(request).is_some_and(|key| key.name == snapshot.name && Some(&key.namespace) == namespace)
+/// Returns whether a request's cluster starts from this snapshot, which is named with or without its namespace.
+pub fn starts_from(request: &ClusterRequest, snapshot: &ObjectRef) -> bool {
+    let namespace = snapshot.namespace.clone().or_else(|| request.namespace()).unwrap_or_default();
+    let wanted = ObjectKey::new(namespace, snapshot.name.clone());
+    if let Some(named) = named_snapshot(request) {
+        return named == wanted;
+    }
+
+    // The request of an undeleted copy names no snapshot, because nothing is copied again.
+    granted(request).is_some_and(|granted| granted.copy_of == Some(wanted.to_string()))
 }
 
 /// Parses `NAME` or `NAMESPACE/NAME`.
