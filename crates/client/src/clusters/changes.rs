@@ -2,8 +2,11 @@
 
 use allotment_api::names::UPGRADE_TO;
 use allotment_api::nodes::names::DELETE_PODS;
-use allotment_api::reasons::{ConditionType, LifecycleCondition, LifecycleReason, Verdict, WarningReason};
+use allotment_api::reasons::{
+    ConditionType, LifecycleCondition, LifecycleReason, RequestReadyReason, Verdict, WarningReason,
+};
 use allotment_api::requests::{ClusterRequest, SleepSettings};
+use allotment_core::conditions;
 use allotment_system::exit::Failure;
 use allotment_views::request::{granted, lifecycle_condition};
 use anyhow::{anyhow, bail, ensure};
@@ -14,6 +17,7 @@ use serde_json::{Value, json};
 
 use crate::calls::scope::{Scope, post_params};
 use crate::calls::wait::{self, WaitStatus};
+use crate::clusters::request_status;
 
 /// A change of a granted cluster.
 #[derive(Clone, Copy, Debug)]
@@ -132,17 +136,47 @@ impl Change<'_> {
             }
             let progress = self.progress(request);
             let progress = if matches!(self, Change::Wake) { wake.observe(request).and(progress) } else { progress };
-            progress.unwrap_or_else(|message| {
-                obstacle = Some(message);
+            progress.unwrap_or_else(|found| {
+                obstacle = Some(found);
                 WaitStatus::Done
             })
         };
         let request = wait::until(scope.api(), &name, scope.deadline(), check).await?;
-        obstacle.map_or(Ok(request), |message| Err(anyhow!("cluster {name}: {message}").into()))
+        match obstacle {
+            None => Ok(request),
+            Some(Obstacle::Reported(message)) => Err(anyhow!("cluster {name}: {message}").into()),
+            Some(Obstacle::Unhealthy) => Err(anyhow!(describe_unhealthy(scope, &request).await).into()),
+        }
     }
 
     /// Returns an error if waiting cannot help.
-    fn progress(self, request: &ClusterRequest) -> Result<WaitStatus, String> {
+    fn progress(self, request: &ClusterRequest) -> Result<WaitStatus, Obstacle> {
+        let reported = self.reported_progress(request).map_err(Obstacle::Reported)?;
+        let concerns_pods = matches!(self, Change::Sleep { .. } | Change::Wake);
+        if !concerns_pods {
+            return Ok(reported);
+        }
+
+        // Only a healthy Cluster reports its Pods. The condition `Sleeping` of another is stale or missing.
+        let ready = request.status.as_ref().and_then(|it| conditions::find(&it.conditions, ConditionType::Ready));
+        let Some(ready) = ready else { return Ok(reported) };
+        match RequestReadyReason::from_text(&ready.reason) {
+            Some(
+                RequestReadyReason::ClusterReady
+                | RequestReadyReason::ClusterDeleting
+                | RequestReadyReason::WaitingForRelease,
+            ) => Ok(reported),
+            Some(RequestReadyReason::ClusterUnhealthy) => Err(Obstacle::Unhealthy),
+            Some(RequestReadyReason::ClusterLost | RequestReadyReason::CopyFailed) => {
+                Err(Obstacle::Reported(ready.message.clone()))
+            }
+            // The Cluster is being created, or its control plane starts again.
+            _ => Ok(WaitStatus::Pending(ready.message.clone())),
+        }
+    }
+
+    /// Returns the progress according to the condition of the change, or its message if waiting cannot help.
+    fn reported_progress(self, request: &ClusterRequest) -> Result<WaitStatus, String> {
         let is_upgrade = matches!(self, Change::Upgrade { .. });
         let type_ = if is_upgrade { LifecycleCondition::VersionApplied } else { LifecycleCondition::Sleeping };
         let (reason, message) =
@@ -200,6 +234,31 @@ impl Change<'_> {
     }
 }
 
+/// The reason why waiting for a change cannot help.
+#[derive(Debug, PartialEq)]
+enum Obstacle {
+    /// The request's status explains it with this message.
+    Reported(String),
+    /// The platform does not know the state of the Pods. Only the Cluster has the cause.
+    Unhealthy,
+}
+
+/// Returns the error message for a sleep or a wake of an unhealthy cluster.
+async fn describe_unhealthy(scope: &Scope, request: &ClusterRequest) -> String {
+    let name = request.name_any();
+    let cluster = request_status::cluster(&scope.platform, request).await;
+    let cause = match cluster.as_ref().and_then(request_status::health_problem) {
+        Some(problem) => format!(": {problem}"),
+        None => "; ask an administrator to run `allot doctor`".to_owned(),
+    };
+
+    format!(
+        "cluster {name} is not healthy, so the state of its Pods is unknown{cause}\n\
+         hint: the change stays requested. To follow it, run `allot explain cluster {}`.",
+        scope.arguments(&name)
+    )
+}
+
 /// The last report of a wake that a command waits for.
 #[derive(Default)]
 struct WakeAttempt {
@@ -208,11 +267,11 @@ struct WakeAttempt {
 
 impl WakeAttempt {
     /// Returns an error if the cluster falls asleep again, which it does an idle time after its Pods have failed.
-    fn observe(&mut self, request: &ClusterRequest) -> Result<(), String> {
+    fn observe(&mut self, request: &ClusterRequest) -> Result<(), Obstacle> {
         match (lifecycle_condition(request, LifecycleCondition::Sleeping), &self.message) {
             (Some((LifecycleReason::Waking, message)), _) => self.message = Some(message.to_owned()),
             (Some((LifecycleReason::StoppingPods | LifecycleReason::Idle, _)), Some(message)) => {
-                return Err(format!("it sleeps again before its Pods were ready: {message}"));
+                return Err(Obstacle::Reported(format!("it sleeps again before its Pods were ready: {message}")));
             }
             _ => {}
         }
@@ -261,6 +320,26 @@ mod tests {
         assert!(matches!(Change::Sleep { interrupts_jobs: false }.progress(&request), Ok(WaitStatus::Pending(_))));
         for reason in [LifecycleReason::Idle, LifecycleReason::Waking] {
             assert!(matches!(Change::Wake.progress(&request_with_reason(reason)), Ok(WaitStatus::Pending(_))));
+        }
+    }
+
+    #[test]
+    fn only_a_healthy_cluster_confirms_a_wake_or_a_sleep() {
+        let sleep = Change::Sleep { interrupts_jobs: false };
+        for (change, stale) in
+            [(Change::Wake, LifecycleReason::AwaitingVisit), (sleep, LifecycleReason::SleepRequested)]
+        {
+            let progress = |reason: &str| {
+                let ready = json!({"type": "Ready", "status": "False", "reason": reason, "message": "",
+                    "lastTransitionTime": "2027-01-01T00:00:00Z"});
+                let mut request = request_with_reason(stale);
+                request.status.as_mut().unwrap().conditions.push(serde_json::from_value(ready).unwrap());
+                change.progress(&request)
+            };
+
+            assert!(matches!(progress("ClusterUnhealthy"), Err(Obstacle::Unhealthy)));
+            assert!(matches!(progress("ClusterLost"), Err(Obstacle::Reported(_))));
+            assert!(matches!(progress("Starting"), Ok(WaitStatus::Pending(_))));
         }
     }
 
