@@ -133,7 +133,8 @@ impl Login {
 /// Connects to the platform of a login. It never falls back to another one.
 async fn connect_login(mut login: Login) -> anyhow::Result<Discovered> {
     let url = login.server().url.clone();
-    let hint = "hint: to use a platform on this machine, pass --kubeconfig, or end the login with `allot logout`";
+    // Most failures pass, and only a new invitation can undo a logout, so the hint must not advise one.
+    let hint = "hint: to use another platform, such as one on this machine, pass --kubeconfig";
     let failed = |error: anyhow::Error| {
         anyhow::anyhow!("cannot use your login to {url}: {}\n{hint}", crate::calls::errors::describe(&error))
     };

@@ -55,6 +55,9 @@ async fn teammates_have_their_own_names_and_roles_until_they_are_removed() {
     tokio::time::timeout(TIMEOUT, watch.count()).await.expect("the removal ends the watch");
     wait_for_rejection(&as_omar).await;
     omar.sees("get clusters", "the login has ended").await;
+    let failure = omar.command().args(["get", "clusters"]).output().expect("the command runs");
+    let advice = String::from_utf8_lossy(&failure.stderr);
+    assert!(advice.contains("--kubeconfig") && !advice.contains("allot logout"), "{advice}");
     assert_eq!(read(&as_jane).await, 200);
     wait_for_rejection(&shared).await;
 }
