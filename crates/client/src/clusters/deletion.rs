@@ -186,10 +186,12 @@ async fn release(
     {
         return Ok(Deletion::of(format!("Deleted cluster {name}.")));
     }
-    if is_waived || !is_logical {
-        let when =
-            if is_waived { "as soon as it is idle".to_owned() } else { format!("after it has been idle for {grace}") };
-        let summary = format!("Released cluster {name}. The platform deletes it {when}.");
+    if is_waived {
+        let summary = format!("Released cluster {name}. The platform is deleting it with its data.");
+        return Ok(Deletion { summary, undo: None, warnings });
+    }
+    if !is_logical {
+        let summary = format!("Released cluster {name}. The platform deletes it after it has been idle for {grace}.");
         return Ok(Deletion { summary, undo: None, warnings });
     }
 

@@ -10,6 +10,7 @@ use anyhow::{bail, ensure};
 use jiff::Timestamp;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
+use serde_json::json;
 
 use crate::calls::scope::Scope;
 use crate::clusters::requests;
@@ -26,6 +27,17 @@ pub enum Extension {
     FromNow(Duration),
     /// At least this long after the request's creation.
     FromCreation(Duration),
+}
+
+impl Extension {
+    /// Returns the `spec.lifetime` that gives this deadline to a request of this age.
+    fn lifetime(self, current: Duration, age: Duration) -> Duration {
+        match self {
+            Extension::By(length) => current.max(age).saturating_add(length),
+            Extension::FromNow(length) => age.saturating_add(length),
+            Extension::FromCreation(length) => length,
+        }
+    }
 }
 
 /// Parses a lifetime or an extension that a user typed: a Go duration, or one with whole days.
@@ -46,15 +58,11 @@ pub async fn extend(scope: &Scope, name: &str, extension: Extension) -> anyhow::
             request.metadata.deletion_timestamp.is_none() && !lifetimes::has_expired(&request.metadata),
             "cannot extend cluster {name}, because it is already being deleted; create a new one"
         );
-        let Some(current) = request.spec.lifetime.as_deref().and_then(lifetimes::parse) else {
-            bail!("cannot extend cluster {name}, because it has no lifetime and does not expire");
-        };
         let age = Duration::from_secs(lifetimes::age(&request, Timestamp::now()).as_secs());
-        let desired = match extension {
-            Extension::By(length) => current.max(age).saturating_add(length),
-            Extension::FromNow(length) => age.saturating_add(length),
-            Extension::FromCreation(length) => length,
+        let Some(current) = request.spec.lifetime.as_deref().and_then(lifetimes::parse) else {
+            bail!(describe_missing_lifetime(scope, name, extension.lifetime(Duration::ZERO, age)));
         };
+        let desired = extension.lifetime(current, age);
         let report = |request: &ClusterRequest, adverb: &str| {
             let deadline = allotment_views::lifetimes::describe(request, Timestamp::now());
             format!("Cluster {name} {adverb} expires {}.", deadline.unwrap_or_default())
@@ -72,6 +80,18 @@ pub async fn extend(scope: &Scope, name: &str, extension: Extension) -> anyhow::
             Err(error) => return Err(scope.error::<ClusterRequest>(name, &error)),
         }
     }
+}
+
+/// Returns the error message for a cluster that does not expire. An extension must not set its first deadline, because
+/// that would schedule the deletion of its data.
+fn describe_missing_lifetime(scope: &Scope, name: &str, lifetime: Duration) -> String {
+    let patch = json!({"spec": {"lifetime": lifetimes::format(lifetime)}});
+    format!(
+        "cannot extend cluster {name}, because it has no lifetime and stays until it is deleted\n\
+         hint: to let it expire with its data, run `kubectl patch clusterrequest {name} -n {} --type merge -p '{patch}'` \
+         with the platform's kubeconfig",
+        scope.namespace
+    )
 }
 
 /// Returns the limits of the named Purposes, as far as the user can read them.

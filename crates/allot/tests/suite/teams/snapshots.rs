@@ -61,7 +61,14 @@ async fn creator_copies_only_the_snapshots_for_creators() {
 
     // The copy that exists stays the job's.
     job.can("create cluster preview --from golden", "already exists");
-    job.can("delete cluster preview --now", "Released cluster preview");
+
+    // The job's next run also finds a copy that an admin has undeleted.
+    job.can("delete cluster preview", "gives it back");
+    jane.can("undelete cluster preview", "Undeleted");
+    job.can("create cluster preview --from golden", "Cluster preview already exists");
+    job.cannot("create cluster preview --from private", "different spec.snapshotRef;");
+    job.cannot("extend cluster preview --lifetime 7d", r#"--type merge -p '{"spec":{"lifetime":"168h"#);
+    job.can("delete cluster preview --now", "Released cluster preview. The platform is deleting it");
 }
 
 #[tokio::test(flavor = "multi_thread")]
