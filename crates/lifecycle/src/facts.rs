@@ -183,6 +183,8 @@ pub struct Backends {
     pub states: Vec<Backend>,
     /// Whether no server of the cluster is still starting.
     pub are_all_ready: bool,
+    /// Whether a server that should become ready, such as a database, is among the starting ones.
+    pub awaits_dependency: bool,
     /// Says why the best of those Services has no ready Pod.
     pub cause: Option<String>,
 }

@@ -9,9 +9,9 @@ use crate::state::{Pods, Power, Record, WakeFailure};
 
 /// The time after which a Pod that is not ready has failed to start.
 pub const START_TIMEOUT: Duration = Duration::from_mins(5);
-/// The time for which ready backends wait for the other Pods. A web server is often ready before its database.
+/// The time for which ready backends wait for the Pods that may never become ready.
 pub(crate) const DEPENDENCY_TIMEOUT: Duration = Duration::from_secs(10);
-/// The time for which ready backends wait for other backends that are still starting.
+/// The time for which they wait for other backends and servers. A web server is often ready before its database.
 const BACKEND_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time in which the syncer asks the quotas again. Until then, a Pod shows the result of an earlier wake.
 const QUOTA_DELAY: Duration = Duration::from_secs(2);
@@ -114,7 +114,7 @@ pub(crate) fn decide_wake_step(backends: &Backends, since_wake: Duration) -> Wak
 
 /// Returns how long a ready backend waits for the rest of the cluster.
 fn patience(backends: &Backends) -> Duration {
-    if backends.states.contains(&Backend::Starting) {
+    if backends.awaits_dependency || backends.states.contains(&Backend::Starting) {
         return BACKEND_TIMEOUT;
     }
 
@@ -125,6 +125,14 @@ fn patience(backends: &Backends) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn ready_backend_waits_a_minute_for_its_database() {
+        let backends =
+            Backends { states: vec![Backend::Ready], are_all_ready: false, awaits_dependency: true, cause: None };
+        assert_eq!(decide_wake_step(&backends, Duration::from_secs(59)), WakeStep::Wait);
+        assert_eq!(decide_wake_step(&backends, Duration::from_secs(60)), WakeStep::ReturnRoutes);
+    }
 
     #[test]
     fn routes_return_once_the_backends_are_ready_and_wait_briefly_for_other_pods() {
@@ -150,7 +158,7 @@ mod tests {
         ];
 
         for (states, are_all_ready, seconds, expected) in cases {
-            let backends = Backends { states: states.to_vec(), are_all_ready, cause: None };
+            let backends = Backends { states: states.to_vec(), are_all_ready, awaits_dependency: false, cause: None };
             let step = decide_wake_step(&backends, Duration::from_secs(seconds));
             assert_eq!(step, expected, "{states:?} after {seconds} s");
         }

@@ -82,7 +82,8 @@ pub(super) fn learn(facts: &mut Facts, need: Need, fact: Fact) {
         (Need::SyncedSince, Fact::Time(time)) => facts.synced_since = Some(time),
         (Need::Backends { .. }, Fact::Backend(state)) => {
             let cause = (state != Backend::Ready).then(|| "cause".to_owned());
-            facts.backends = Some(Backends { states: vec![state], are_all_ready: state != Backend::Starting, cause });
+            let are_all_ready = state != Backend::Starting;
+            facts.backends = Some(Backends { states: vec![state], are_all_ready, awaits_dependency: false, cause });
         }
         (Need::HoldId, Fact::Text(id)) => facts.hold_id = id,
         (Need::ContentId { .. }, Fact::Text(id)) => facts.content_id = id,

@@ -21,9 +21,9 @@ use crate::names::Source;
 use crate::replica::parse;
 use crate::settings::Settings;
 use crate::sync::{MAX_URLS, PublishedRoute};
-use crate::translate::restarts;
 use crate::translate::stop::{Mark, runs_to_completion};
 use crate::translate::traffic::visits::{BackendPort, backend_ports, selects_other_protocol};
+use crate::translate::{readiness, restarts};
 use crate::views::Service;
 
 /// The restarts after which a container counts as failing. Many exit once or twice until their database is ready.
@@ -193,6 +193,7 @@ impl Lifecycle<'_> {
         let selectors: Vec<_> =
             backends.iter().map(|it| it.service.as_ref().map(|service| pod_selector(Kind::Service, service))).collect();
         let mut are_all_ready = true;
+        let mut awaits_dependency = false;
         for entry in self.sources().entries(&self.cluster.tenant, Kind::Pod, None).await.map_err(failed)? {
             tokio::task::yield_now().await;
             let Some(pod) = parse(&entry.body()).filter(|pod| !is_finished(pod) && !pod.is_terminating()) else {
@@ -202,7 +203,10 @@ impl Lifecycle<'_> {
             if state == Backend::Starting && is_overdue(&pod, since_wake, now) {
                 state = Backend::Failing;
             }
-            are_all_ready &= state != Backend::Starting || runs_to_completion(&pod);
+            if state == Backend::Starting && !runs_to_completion(&pod) {
+                are_all_ready = false;
+                awaits_dependency |= should_become_ready(&pod, now);
+            }
             for (backend, selector) in backends.iter_mut().zip(&selectors) {
                 let is_selected = selector.as_ref().is_some_and(|selector| selector.matches(pod.labels()));
                 if is_selected && backend.source.namespace == pod.namespace() && state > backend.state {
@@ -214,7 +218,7 @@ impl Lifecycle<'_> {
 
         let best = backends.iter().max_by_key(|backend| backend.state);
         let states = backends.iter().map(|backend| backend.state).collect();
-        Ok(Backends { states, are_all_ready, cause: best.map(|backend| backend.cause.clone()) })
+        Ok(Backends { states, are_all_ready, awaits_dependency, cause: best.map(|backend| backend.cause.clone()) })
     }
 
     /// Returns whether the host has yet to list a ready Pod. A route that returned now would give an error.
@@ -235,6 +239,14 @@ fn state_of(pod: &Object) -> Backend {
     }
     let is_failing = containers(pod).any(|container| find_lasting_fault(pod, container).is_some());
     if is_failing { Backend::Failing } else { Backend::Starting }
+}
+
+/// A server that was broken before the sleep must not delay every wake. That of a new copy or rollout has no such record.
+fn should_become_ready(pod: &Object, now: Timestamp) -> bool {
+    if restarts::has_run_before(pod) {
+        return readiness::is_returning(pod, now);
+    }
+    scheduling_message(pod).is_none()
 }
 
 /// A Pod starts with the wake, unless a later rollout has created it.
@@ -326,5 +338,23 @@ mod tests {
         assert!(is_overdue(&pod, long, created + long));
         assert!(!is_overdue(&pod, long, created + Duration::from_secs(1)));
         assert!(!is_overdue(&pod, Duration::from_secs(1), created + long));
+    }
+
+    #[test]
+    fn routes_wait_for_a_server_unless_it_was_broken_before_or_has_no_node() {
+        let has_run = r#"virtual.allotment.dev/earlier-restarts: '{"main":1}'"#;
+        let unschedulable = "conditions: [{type: PodScheduled, reason: Unschedulable, message: full}]";
+        for (annotations, status, expected) in [
+            (String::new(), "", true),
+            (String::new(), unschedulable, false),
+            (has_run.to_owned(), "", false),
+            (format!("{has_run}, virtual.allotment.dev/was-ready: 'true'"), "", true),
+        ] {
+            let pod = crate::translate::tests::object(
+                Kind::Pod,
+                &format!("metadata: {{annotations: {{{annotations}}}}}, status: {{{status}}}"),
+            );
+            assert_eq!(should_become_ready(&pod, Timestamp::UNIX_EPOCH), expected, "{annotations} {status}");
+        }
     }
 }

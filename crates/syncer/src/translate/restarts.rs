@@ -48,6 +48,11 @@ pub(crate) fn since_last_stop(pod: &Value, container: &Value) -> i32 {
     restart_count(container).saturating_sub(earlier)
 }
 
+/// Returns whether a Pod had run before a sleep or a transfer stopped it.
+pub(crate) fn has_run_before(pod: &Value) -> bool {
+    !earlier_restarts(pod).is_empty()
+}
+
 /// Removes the record from the Pod of a copied cluster, which has never run.
 pub(super) fn forget(pod: &mut Value) {
     remove_annotation(pod, EARLIER_RESTARTS);
