@@ -150,9 +150,7 @@ impl Connection {
                 .in_cluster
                 .then(|| self.api.client.default_namespace().to_owned()),
             nameservers: nameservers.iter().filter_map(|address| address.parse().ok()).collect(),
-            searches: Vec::new(),
-            overhead: Default::default(),
-            rejects_new_pods: false,
+            pod_setup: Default::default(),
             shared_services: Vec::new(),
             registry_port: None,
             controllers: Vec::new(),

@@ -543,9 +543,7 @@ impl Reconcile for Hosts {
                     status.set_not_isolated(cause);
                 }
                 let mut inputs = inputs(status.nameservers());
-                inputs.wiring.searches.clone_from(&status.searches);
-                inputs.wiring.overhead.clone_from(&status.overhead);
-                inputs.wiring.rejects_new_pods = status.rejects_new_pods;
+                inputs.wiring.pod_setup.clone_from(&status.pod_setup);
                 inputs.wiring.shared_services = shared_services;
                 inputs.wiring.registry_port = registry_port;
                 inputs.wiring.controllers = controllers;

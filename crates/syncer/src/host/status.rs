@@ -19,7 +19,7 @@ use super::shared_services::SharedServices;
 use super::verdict::Verdict;
 use super::visits;
 use crate::connections::{FEATURES, Problem};
-use crate::translate::pod::resources::Overhead;
+use crate::translate::namespace::PodSetup;
 
 const MAX_MESSAGE_BYTES: usize = 2048;
 /// A shorter outage, such as a restart of the host's API server, leaves the Clusters healthy.
@@ -64,10 +64,8 @@ pub(super) struct Builder {
     needs_nodes: bool,
     /// The progress of the host's local nodes, if they are starting.
     starting: Option<String>,
-    /// The search domains of the nodes, which the status does not have.
-    pub(super) searches: Vec<String>,
-    pub(super) overhead: Overhead,
-    pub(super) rejects_new_pods: bool,
+    /// The findings that the status does not have.
+    pub(super) pod_setup: PodSetup,
     status: HostStatus,
     generation: Option<i64>,
     now: Timestamp,
@@ -79,9 +77,7 @@ impl Builder {
         Builder {
             needs_nodes: false,
             starting: None,
-            searches: Vec::new(),
-            overhead: Overhead::new(),
-            rejects_new_pods: false,
+            pod_setup: PodSetup::default(),
             status: config.status.clone().unwrap_or_default(),
             generation: config.metadata.generation,
             now,
@@ -130,9 +126,7 @@ impl Builder {
         let findings = verdict.as_ref().map(|it| interpret(&it.report, it.platform));
         if let Some(findings) = &findings {
             self.status.nameservers = findings.nameservers.iter().map(ToString::to_string).collect();
-            self.searches.clone_from(&findings.searches);
-            self.overhead.clone_from(&findings.overhead);
-            self.rejects_new_pods = findings.rejects_new_pods;
+            self.pod_setup.clone_from(&findings.pod_setup);
         }
         let (dns, limits) = findings.clone().map(|it| (it.dns, it.limits)).unwrap_or_default();
         self.set_optional(HostCondition::Dns, dns, "a Pod on the host got a response from the nodes' DNS server");

@@ -11,7 +11,7 @@ use allotment_machinery::json::Value;
 use super::{Findings, Policy, UNSUPPORTED, items};
 use crate::settings::BASIC_RESOURCES;
 use crate::translate::entries;
-use crate::translate::environment::HOSTS_NAME;
+use crate::translate::environment::WAITER_NAME;
 use crate::translate::pod::{CONTAINER_FIELDS, CONTAINER_LISTS, COPIED_FIELDS};
 use crate::translate::scheduling::{MAX_NODE_TERMS, has_too_many_node_terms, is_copied_toleration};
 use crate::translate::volumes::{PROJECTION_FIELDS, VOLUME_FIELDS};
@@ -154,8 +154,8 @@ impl Policy<'_> {
 
 /// Rejects the name of the container and the volume that the syncer can add to the copy.
 fn check_name(name: &str, path: &Path, findings: &mut Findings) {
-    if name == HOSTS_NAME {
-        findings.forbid(&path.child("name"), format!("the platform uses the name {HOSTS_NAME}; choose another"));
+    if name == WAITER_NAME {
+        findings.forbid(&path.child("name"), format!("the platform uses the name {WAITER_NAME}; choose another"));
     }
 }
 

@@ -111,7 +111,7 @@ impl Scope<'_> {
     /// Records what the host adds to a Pod's requests. Returns whether that has changed, which causes the next reconcile.
     async fn record_surplus(&self, pod: &Object) -> Result<bool> {
         let rules = self.host_rules(None);
-        let overhead = &self.syncer.wiring.overhead;
+        let overhead = &self.syncer.wiring.pod_setup.overhead;
         let surplus = surplus_on_host(pod, self.settings, &rules, overhead);
         if surplus == Surplus::of(pod) {
             return Ok(false);
@@ -134,7 +134,8 @@ impl Scope<'_> {
         let quota = self.host.cached(Kind::ResourceQuota, GUARD)?;
         let read = |path, entry: &str| quantity(quota.entry(path, entry)?);
         let rules = self.host_rules(None);
-        for (entry, requested) in entries_on_host(kind, object, self.settings, &rules, &self.syncer.wiring.overhead) {
+        let overhead = &self.syncer.wiring.pod_setup.overhead;
+        for (entry, requested) in entries_on_host(kind, object, self.settings, &rules, overhead) {
             let Some(used) = read("status.used", &entry) else { continue };
             let Some(hard) = read("status.hard", &entry) else { continue };
             let Some(excess) = Excess::find("the cluster on its host", &entry, requested, used, hard) else { continue };

@@ -13,7 +13,7 @@ use super::{Result, Scope, Work};
 use crate::api::{code, rejection};
 use crate::cache;
 use crate::names::{SOURCE_UID, Source};
-use crate::translate::environment::HOSTS_NAME;
+use crate::translate::environment::WAITER_NAME;
 use crate::translate::mirror::{self, UNAVAILABLE_TAINT};
 use crate::translate::pod::References;
 use crate::translate::update::contains;
@@ -169,7 +169,7 @@ impl Scope<'_> {
         }
         // The tenant does not see the init container that the syncer adds, unless it fails.
         let is_hidden =
-            event.text("type") == "Normal" && about.text("fieldPath").ends_with(&format!("{{{HOSTS_NAME}}}"));
+            event.text("type") == "Normal" && about.text("fieldPath").ends_with(&format!("{{{WAITER_NAME}}}"));
         let copy = if is_hidden { None } else { copy };
         if let Some((copy, source)) = copy.and_then(|copy| Source::of_copy(&copy).map(|source| (copy, source)))
             && let Some(subject) = self.read(&source).await?.filter(|it| copy.annotation(SOURCE_UID) == Some(it.uid()))

@@ -253,13 +253,13 @@ impl Scope<'_> {
         let api_server = self.prepare().await?;
         let dns = self.prepare_dns().await?;
         let services = if has_new_containers { self.addressed_services(pod.namespace()).await? } else { Vec::new() };
-        let wiring = &self.syncer.wiring;
+        let setup = &self.syncer.wiring.pod_setup;
         let network = Network {
             api_server,
             dns,
             services: &services,
-            searches: &wiring.searches,
-            rejects_new_pods: wiring.rejects_new_pods,
+            searches: &setup.searches,
+            rejects_new_pods: setup.rejects_new_pods,
         };
         let namespace = self.host.cached(Kind::Namespace, &self.cluster.namespace);
         let namespace =

@@ -13,7 +13,7 @@ use crate::names::Source;
 use crate::views::{Container, Pod, Service, ServicePort};
 
 /// The name of the init container that waits for `/etc/hosts` and for the network, and of its volume.
-pub(crate) const HOSTS_NAME: &str = "allot-hosts";
+pub(crate) const WAITER_NAME: &str = "allot-hosts";
 const HOSTS_PATH: &str = "/etc/hosts";
 const HOSTS_SCRIPT: &str = r#"until busybox grep -q "^$IP[[:space:]]" /allot/hosts; do busybox usleep 50000; done"#;
 /// Waits until CoreDNS admits the Pod. It gives up after ten seconds, because a tenant can remove CoreDNS or deny it.
@@ -158,13 +158,13 @@ fn mount_hosts_file(spec: &mut Value) {
     for list in ["initContainers", "containers"] {
         for container in items_mut(spec, list) {
             if !Container(container).has_mount_at(HOSTS_PATH) {
-                let mount = json!({"name": HOSTS_NAME, "mountPath": HOSTS_PATH, "subPath": "hosts"});
+                let mount = json!({"name": WAITER_NAME, "mountPath": HOSTS_PATH, "subPath": "hosts"});
                 container.set("volumeMounts", [Container(container).mounts(), &[mount]].concat());
             }
         }
     }
     let file = json!({"path": "hosts", "fieldRef": {"fieldPath": (format!("metadata.annotations['{HOSTS_FILE}']"))}});
-    let volume = json!({"name": HOSTS_NAME, "downwardAPI": {"items": [file]}});
+    let volume = json!({"name": WAITER_NAME, "downwardAPI": {"items": [file]}});
     spec.set("volumes", [spec.list("volumes"), &[volume]].concat());
 }
 
@@ -175,13 +175,13 @@ fn render_waiter(pod: &Object, network: &Network<'_>) -> Option<Value> {
         return None;
     }
 
-    let mut waiter = json!({"name": HOSTS_NAME, "securityContext": (unprivileged())});
+    let mut waiter = json!({"name": WAITER_NAME, "securityContext": (unprivileged())});
     let mut script = vec!["trap 'exit 1' TERM"];
     let mut variables = Vec::new();
     if has_subdomain(pod) {
         script.push(HOSTS_SCRIPT);
         variables.push(json!({"name": "IP", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}}));
-        waiter.set("volumeMounts", vec![json!({"name": HOSTS_NAME, "mountPath": "/allot"})]);
+        waiter.set("volumeMounts", vec![json!({"name": WAITER_NAME, "mountPath": "/allot"})]);
     }
     if awaits_network {
         script.push(NETWORK_SCRIPT);

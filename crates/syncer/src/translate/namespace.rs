@@ -35,16 +35,23 @@ pub(crate) struct Wiring {
     pub(crate) platform_namespace: Option<String>,
     /// The DNS servers of the nodes.
     pub(crate) nameservers: Vec<IpAddr>,
-    /// The search domains of the nodes. Only the leader knows them, and the fields below.
-    pub(crate) searches: Vec<String>,
-    pub(crate) overhead: Overhead,
-    /// Whether the network plugin rejects a new Pod's connections until it has written its rules.
-    pub(crate) rejects_new_pods: bool,
+    /// Only the leader knows this, and the fields below.
+    pub(crate) pod_setup: PodSetup,
     pub(crate) shared_services: Vec<SharedBackend>,
     /// The port of `localhost` at which the owner's registry serves the clusters now.
     pub(crate) registry_port: Option<u16>,
     /// The Services of the ingress controllers, if Pods may reach them.
     pub(crate) controllers: Vec<SharedBackend>,
+}
+
+/// How a host sets up a Pod, as its probe has found.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct PodSetup {
+    /// The search domains of the nodes.
+    pub(crate) searches: Vec<String>,
+    pub(crate) overhead: Overhead,
+    /// Whether the network plugin rejects a new Pod's connections until it has written its rules, as kube-router does.
+    pub(crate) rejects_new_pods: bool,
 }
 
 /// Returns the objects that give the platform a namespace in which it can create Pods.

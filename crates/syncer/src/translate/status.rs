@@ -6,7 +6,7 @@ use allotment_machinery::{json, time};
 use allotment_workloads::{Object, is_finished};
 use jiff::Timestamp;
 
-use super::environment::HOSTS_NAME;
+use super::environment::WAITER_NAME;
 use super::pod::{CONTAINER_LISTS, resources};
 use super::{entries, items_mut, list_of, pick, restarts};
 use crate::views::Pod;
@@ -74,7 +74,7 @@ pub(crate) fn of_running(pod: &Object, host: &Object, is_current: bool, restore:
         for container in items_mut(&mut status, list) {
             restore_at(container, "state.waiting.message");
             hide_defaults(container, declared(pod, container).unwrap_or(&Value::Null));
-            let mounts = container.list("volumeMounts").iter().filter(|mount| mount.text("name") != HOSTS_NAME);
+            let mounts = container.list("volumeMounts").iter().filter(|mount| mount.text("name") != WAITER_NAME);
             container.set("volumeMounts", list_of(mounts.cloned()));
         }
     }

@@ -10,6 +10,7 @@ use allotment_machinery::names::dns1123_subdomain;
 use crate::connections::Problem;
 use crate::settings::quantity;
 use crate::translate::entries;
+use crate::translate::namespace::PodSetup;
 use crate::translate::pod::resources::Overhead;
 
 /// The line that says that the platform's address is a Node's.
@@ -29,12 +30,9 @@ pub(crate) struct Findings {
     pub(crate) isolated: Result<(), Problem>,
     pub(crate) dns: Option<Result<(), Problem>>,
     pub(crate) limits: Option<Result<(), Problem>>,
-    /// The DNS servers and the search domains of the node.
+    /// The DNS servers of the node.
     pub(crate) nameservers: Vec<IpAddr>,
-    pub(crate) searches: Vec<String>,
-    pub(crate) overhead: Overhead,
-    /// Whether the network plugin rejects a new Pod's connections until it has written its rules, as kube-router does.
-    pub(crate) rejects_new_pods: bool,
+    pub(crate) pod_setup: PodSetup,
 }
 
 pub(crate) fn interpret(report: &str, platform: SocketAddr) -> Findings {
@@ -70,9 +68,11 @@ pub(crate) fn interpret(report: &str, platform: SocketAddr) -> Findings {
         dns: has("queried").then(|| resolves.then_some(()).ok_or_else(|| no_dns(&nameservers))),
         limits: if lowered.is_empty() { has(LIMITS_KEPT).then_some(Ok(())) } else { Some(Err(lower_limits(&lowered))) },
         nameservers,
-        searches: domains.map(str::to_owned).collect(),
-        overhead: read_overhead(report),
-        rejects_new_pods: has(REJECTS_NEW_PODS),
+        pod_setup: PodSetup {
+            searches: domains.map(str::to_owned).collect(),
+            overhead: read_overhead(report),
+            rejects_new_pods: has(REJECTS_NEW_PODS),
+        },
     }
 }
 
@@ -155,7 +155,7 @@ mod tests {
     fn reads_the_resolver_of_the_node() {
         let found = findings("nameserver 192.0.2.53\nnameserver fe80::1%eth0\nsearch corp.test. . bad_name lan");
         assert_eq!(found.nameservers, [IpAddr::from([192, 0, 2, 53])]);
-        assert_eq!(found.searches, ["corp.test", "lan"]);
+        assert_eq!(found.pod_setup.searches, ["corp.test", "lan"]);
     }
 
     #[test]
