@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use crate::calls::scope::{Scope, post_params};
 use crate::calls::wait::{self, WaitStatus};
-use crate::clusters::request_status;
+use crate::clusters::bound_cluster;
 
 /// A change of a granted cluster.
 #[derive(Clone, Copy, Debug)]
@@ -246,8 +246,8 @@ enum Obstacle {
 /// Returns the error message for a sleep or a wake of an unhealthy cluster.
 async fn describe_unhealthy(scope: &Scope, request: &ClusterRequest) -> String {
     let name = request.name_any();
-    let cluster = request_status::cluster(&scope.platform, request).await;
-    let cause = match cluster.as_ref().and_then(request_status::health_problem) {
+    let cluster = bound_cluster::cluster(&scope.platform, request).await;
+    let cause = match cluster.as_ref().and_then(bound_cluster::health_problem) {
         Some(problem) => format!(": {problem}"),
         None => "; ask an administrator to run `allot doctor`".to_owned(),
     };

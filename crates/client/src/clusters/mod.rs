@@ -1,5 +1,6 @@
 //! Creates, changes, inspects and deletes clusters.
 
+mod bound_cluster;
 pub mod certificates;
 pub mod changes;
 pub mod control_planes;

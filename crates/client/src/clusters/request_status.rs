@@ -15,6 +15,8 @@ use futures::future::LocalBoxFuture;
 use kube::{Api, ResourceExt};
 
 use crate::calls::wait::{Deadline, WaitStatus, until_with};
+pub use crate::clusters::bound_cluster::cluster;
+use crate::clusters::bound_cluster::health_problem;
 use crate::clusters::request_spec::differing_fields;
 use crate::connection::PlatformClient;
 use crate::hosts;
@@ -44,12 +46,6 @@ pub fn wait<'a>(
             ..failure
         })
     })
-}
-
-/// Returns why a Cluster is not healthy, if its provider has said so.
-pub(crate) fn health_problem(cluster: &Cluster) -> Option<&str> {
-    let health = conditions::find(&cluster.status.as_ref()?.conditions, ConditionType::ClusterHealthy)?;
-    (health.status != "True" && !health.message.is_empty()).then_some(&health.message)
 }
 
 /// Returns the status if it denies the current spec, or says that waiting does not help.
@@ -181,14 +177,6 @@ fn node_notes(cluster: &Cluster, namespace: &str) -> Vec<String> {
         ));
     }
     notes
-}
-
-/// Returns the Cluster that the request is bound to.
-pub fn cluster<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) -> LocalBoxFuture<'a, Option<Cluster>> {
-    Box::pin(async move {
-        let reference = request.status.as_ref()?.cluster_ref.as_ref()?;
-        Api::namespaced(platform.client.clone(), reference.namespace.as_ref()?).get(&reference.name).await.ok()
-    })
 }
 
 /// Returns whether the provider `local` or `virtual` serves the Cluster.
