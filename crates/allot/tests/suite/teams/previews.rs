@@ -153,6 +153,12 @@ async fn workflow_of_the_guide_creates_updates_and_deletes_a_preview() {
     let web = json!(Api::<Deployment>::default_namespaced(preview).get("web").await.expect("a Deployment"));
     assert_eq!(web["spec"]["template"]["spec"]["containers"][0]["image"], "ghcr.io/example/shop:second");
 
+    // A push deploys into a preview that an admin has undeleted.
+    fixture.operate("delete cluster pr-12 -n garden-shop --yes", "gives it back");
+    fixture.operate("undelete cluster pr-12 -n garden-shop", "Undeleted");
+    assert_eq!(repository.run_job("synchronize", "third", "HELM_4"), summary);
+    assert_eq!(describe()["cluster"], created["cluster"]);
+
     repository.run_job("closed", "last", "HELM_4");
     fixture.operate_until("get clusters pr-12 -n garden-shop", 1, "does not exist").await;
 }
