@@ -81,9 +81,15 @@ impl Syncer {
         }
         // After a restart, the syncer gets its clusters one by one.
         let namespaces = self.cache.list(Kind::Namespace, "", usize::MAX);
-        let is_unknown = |name: &&str| self.state(name).is_none() && !self.has_no_pods(name);
+        let is_unknown = |name: &&str| self.state(name).is_none() && self.has_pods_or_routes(name);
         let unknown = namespaces.iter().map(|namespace| namespace.name()).find(is_unknown)?;
-        Some(format!("the host's namespace {unknown} has Pods of a cluster that the platform does not serve yet"))
+        Some(format!("the host's namespace {unknown} is in use by a cluster that the platform does not serve yet"))
+    }
+
+    /// A sleeping cluster has no Pods, and its routes still hold their host names.
+    fn has_pods_or_routes(&self, namespace: &str) -> bool {
+        let mut kinds = ROUTE_KINDS.into_iter().chain([Kind::Pod]);
+        kinds.any(|kind| !self.cache.texts(kind, namespace, 1).is_empty())
     }
 
     /// Describes a Pod that still uses a withdrawn freedom. A kubelet may not shorten a grace period that has begun.
