@@ -134,7 +134,9 @@ impl Decision<'_> {
         // A new activity ends the sleep in a later decision, and dates the wait until then.
         let new_activity = self.plan.next.active_at.filter(|time| Some(*time) != sleep.seen.active_at);
         let start = new_activity.unwrap_or(self.now);
-        if self.elapsed(start) >= ROLLOUT_TIMEOUT {
+        // The controllers do not run while the platform is down. Without a syncer, no Pod could start anyway.
+        let synced_since = self.facts.synced_since()?.unwrap_or(self.now);
+        if self.elapsed(start.max(synced_since)) >= ROLLOUT_TIMEOUT {
             return Ok(false);
         }
 

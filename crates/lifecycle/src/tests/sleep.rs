@@ -99,6 +99,23 @@ fn preview_sleeps_only_after_a_second_idle_time_without_a_visit() {
 }
 
 #[test]
+fn wake_waits_five_seconds_for_a_rollout_and_again_after_a_restart() {
+    let mut world = sleeping(world::preview());
+    world.set(Need::Answer(Question::IsRollingOut), Fact::Flag(true));
+    world.record_activity(400);
+    let mut check = |second, synced_since: Option<i64>, phase| {
+        world.set(Need::SyncedSince, Fact::Time(synced_since.map(at)));
+        world.settle_at(second);
+        assert_eq!(world.record.phase(), phase, "{second}");
+    };
+
+    check(404, Some(0), Phase::Asleep);
+    check(420, None, Phase::Asleep);
+    check(425, Some(421), Phase::Asleep);
+    check(426, Some(421), Phase::Awake);
+}
+
+#[test]
 fn sleeping_preview_needs_no_write_and_no_timer() {
     let mut world = sleeping(world::preview());
     let before = world.record.clone();

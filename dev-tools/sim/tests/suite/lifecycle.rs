@@ -20,6 +20,8 @@ const REGULAR_CASES: [Case; 12] = [
 /// The bugs that only the soak run injects, because they need several transfers.
 const SLOW_BUGS: [LifecycleBug; 2] = [LifecycleBug::ArchiveOutdated, LifecycleBug::ArchiveOfOtherTeam];
 const SEEDS: [u64; 2] = [1, 2];
+/// The platform restarts while a wake waits for a rollout (84), and while a sleeping cluster has a withdrawn name (93).
+const PREVIEW_SEEDS: [u64; 2] = [84, 93];
 
 fn is_soak() -> bool {
     std::env::var_os("ALLOTMENT_SOAK").is_some()
@@ -49,7 +51,7 @@ fn unnoticed_restore_revives_an_ended_token() {
 
 #[test]
 fn invariants_hold_in_random_scripts() {
-    for script in SEEDS.map(Script::of_seed) {
+    for script in SEEDS.map(Script::of_seed).into_iter().chain(PREVIEW_SEEDS.map(Script::with_visits)) {
         if !violations(&script).is_empty() {
             let shortest = script.shorten(|script| !violations(script).is_empty());
             panic!("{:#?} after {shortest}", violations(&shortest));
