@@ -52,13 +52,13 @@ mod tests {
 
     #[test]
     fn only_the_copys_own_unfinished_source_holds_its_room() {
-        for (text, expected) in [
-            ("metadata: {uid: a}, status: {phase: Running}", true),
-            ("metadata: {uid: b}, status: {phase: Running}", false),
-            ("metadata: {uid: a}, status: {phase: Failed}", false),
-            ("metadata: {uid: a}, status: {phase: Pending, reason: Sleeping}", false),
+        for (status, uid, expected) in [
+            ("status: {phase: Running}", "web-uid", true),
+            ("status: {phase: Running}", "earlier-uid", false),
+            ("status: {phase: Failed}", "web-uid", false),
+            ("status: {phase: Pending, reason: Sleeping}", "web-uid", false),
         ] {
-            assert_eq!(holds_room_for(&object(Kind::Pod, text), "a"), expected, "{text}");
+            assert_eq!(holds_room_for(&object(Kind::Pod, status), uid), expected, "{status}, {uid}");
         }
     }
 }
