@@ -7,9 +7,11 @@ use allotment_api::names::HOST_USAGE;
 use allotment_apiserver::server::{ApiServiceAddresses, PodHost as _};
 use allotment_fields::Fields as _;
 use allotment_framework::{Next, ReconcileError};
-use allotment_machinery::json::Value;
+use allotment_lifecycle::StoppedPods;
+use allotment_machinery::json::{self, Value};
 use allotment_workloads::{Kind, Object};
 use futures::future::try_join_all;
+use kube::ResourceExt as _;
 
 use super::kept_volumes::HAS_NEWER_DATA;
 use super::traffic::ROUTE_KINDS;
@@ -184,9 +186,23 @@ impl Scope<'_> {
     /// Copies the status of the host's ResourceQuota to the Cluster, where the cluster's users can read it.
     pub(super) async fn report_usage(&self) -> Result<()> {
         let quota = self.own_quota().filter(|quota| quota.has("status.used"));
-        let stopped = self.sleep().map(|record| record.stopped_pods()).unwrap_or_default();
-        let report = quota.map(|quota| usage_report::render(quota.field("status"), self.settings, stopped));
+        let report = quota.map(|quota| usage_report::render(quota.field("status"), self.settings));
+
+        // A host miscounts the objects that are created together with a quota, and corrects that minutes later. A
+        // sleeping cluster must cost no write.
+        let is_stopped = self.sleep().is_some_and(|record| record.stopped_pods() == StoppedPods::All);
+        if is_stopped
+            && let (Some(old), Some(new)) = (self.reported_usage(), &report)
+            && usage_report::is_recount(&old, new)
+        {
+            return Ok(());
+        }
         self.annotate_cluster(HOST_USAGE, report.map(|report| report.to_string())).await
+    }
+
+    fn reported_usage(&self) -> Option<Value> {
+        let cluster = self.syncer.leader.controllers()?.cluster(&self.cluster.key)?;
+        json::parse(cluster.annotations().get(HOST_USAGE)?.as_bytes()).ok()
     }
 }
 

@@ -46,7 +46,7 @@ impl Scope<'_> {
             });
             pods.into_iter().for_each(|pod| self.enqueue(&Work::Object(pod)));
 
-            // A sleep changes the report even if no Pod changes the usage.
+            // A wake reports the counts that have lagged during the sleep, even if no Pod changes the usage.
             self.syncer.queue.add_after(Work::Usage.key(&self.cluster.namespace), USAGE_SETTLING_TIME);
         }
         self.state.memory().pod_orders = orders;

@@ -94,12 +94,13 @@ async fn sleeping_previews_cause_no_writes() {
     }
     wait_until_writes_end(&used.admin.0).await;
 
-    // A real host corrects its counts of objects minutes later, which must change no report.
+    // A sleeping cluster reports the same entries as an awake one.
     for preview in [&unused, &used] {
         let cluster = cluster_of(&preview.admin, &preview.name).await;
         let report = cluster.entry("metadata.annotations", HOST_USAGE).expect("a report");
         let report: Value = serde_json::from_str(report).expect("JSON");
-        assert_eq!((&report["used"]["pods"], &report["used"]["services"]), (&json!("0"), &Value::Null), "{report}");
+        assert_eq!(report["used"]["pods"], "0", "{report}");
+        assert!(report["used"]["services"].is_string(), "{report}");
     }
 }
 
