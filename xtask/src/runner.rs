@@ -74,12 +74,10 @@ pub(crate) fn run(mut plan: Plan) -> Result<bool> {
     }
 
     let times_file = results_dir()?.join("times.tsv");
-    let (earlier, mut times) = (Times::read(&times_file), Times::default());
-    // Long jobs start first, so that none of them runs alone at the end.
-    plan.jobs.sort_by_cached_key(|job| {
-        let wall = earlier.wall(&job.name).unwrap_or(std::time::Duration::MAX);
-        std::cmp::Reverse((job.weight == Weight::Background, wall, job.timeout, job.weight))
-    });
+    let mut times = Times::default();
+    // Long jobs start first, so that none of them runs alone at the end. Every run has this order: by their recorded
+    // times, the busiest jobs would all start together, and starve each other.
+    plan.jobs.sort_by_key(|job| std::cmp::Reverse((job.weight == Weight::Background, job.timeout, job.weight)));
 
     let expected_skips = fs::read_to_string(root().join(EXPECTED_SKIPS))?;
     let mut report = Report::new(plan.jobs.len(), plan.skipped, expected_skips);

@@ -234,7 +234,7 @@ fn job(tests: &[&Test], mode: Mode) -> Job {
     } else if mode == Mode::External || first.ignored.is_some() {
         job.weight = Weight::Heavy;
     }
-    // Without recorded times, a longer timeout also makes a job start earlier.
+    // A longer timeout also makes a job start earlier.
     let is_long = first.is_simulation() || (first.ignored.is_some() && mode == Mode::Embedded);
     if is_long { job.timeout_minutes(15) } else { job }
 }

@@ -1,4 +1,4 @@
-//! The table of job times. It orders the next run, and shows where the time goes.
+//! The table of job times. It shows where the time goes.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,13 +15,13 @@ const HEADER: &str = "wall\tcpu\tstart\tweight\tjob\n";
 pub(super) struct Times(BTreeMap<String, String>);
 
 impl Times {
-    pub(super) fn read(file: &Path) -> Self {
+    fn read(file: &Path) -> Self {
         let text = std::fs::read_to_string(file).unwrap_or_default();
         let rows = text.lines().skip(1).filter_map(|line| line.rsplit_once('\t'));
         Times(rows.map(|(values, name)| (name.to_owned(), values.to_owned())).collect())
     }
 
-    pub(super) fn wall(&self, name: &str) -> Option<Duration> {
+    fn wall(&self, name: &str) -> Option<Duration> {
         Duration::try_from_secs_f64(self.0.get(name)?.split('\t').next()?.parse().ok()?).ok()
     }
 
