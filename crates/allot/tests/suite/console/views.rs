@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use allotment_api::controlplanes::names;
+use allotment_api::traits::SIMULATED_ROLLOUTS;
 use allotment_fields::Fields as _;
 use allotment_testkit::payload;
 use jiff::{SignedDuration, Timestamp};
@@ -338,9 +339,12 @@ async fn follows_a_rollout(env: &TestEnv, garden: &Garden, admin: &Session<'_>, 
     };
     admin.page("/releases", "No fleets").await;
     let config = json!({"apiVersion": "local.cluster.openmcp.cloud/v1alpha1", "kind": "ProviderConfig",
-        "metadata": {"name": "hosted"}, "spec": {"providerRef": "local", "release": {"payload": release("1.0.0")}}});
+        "metadata": {"name": "hosted"},
+        "spec": {"providerRef": "local", "simulateRollouts": true, "release": {"payload": release("1.0.0")}}});
+    // `profiles` is only a preference. The trait keeps a spare off the default profile until this one is published.
     let purpose = json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "Purpose",
-        "metadata": {"name": "hosted"}, "spec": {"dedicated": true, "warm": 2, "profiles": ["hosted"]}});
+        "metadata": {"name": "hosted"},
+        "spec": {"dedicated": true, "warm": 2, "profiles": ["hosted"], "traits": [{"trait": SIMULATED_ROLLOUTS}]}});
     garden.admin.can(Create, &config).await;
     garden.admin.can(Create, &purpose).await;
     let mut events = admin.console.watch("/releases/local/hosted").await;
