@@ -6,7 +6,7 @@
 use allotment_api::requests::ClusterProviderRef;
 
 use super::{Decision, POLL_INTERVAL, RECHECK_INTERVAL};
-use crate::facts::{HostHealth, Need, Outcome, Task};
+use crate::facts::{Custody, HostHealth, Need, Outcome, Task};
 use crate::intent::MoveOrder;
 use crate::obstacle::Obstacle;
 use crate::plan::{Effect, Handover};
@@ -41,6 +41,11 @@ impl Decision<'_> {
                 Some(self.report(obstacle))
             }
         };
+
+        // A backup from this state still shows the Pods on the old host, which the original platform goes on to stop.
+        if self.facts.custody.ok_or(Need::Custody)? == Custody::Taken {
+            self.plan.effects.push(Effect::MarkPodsUnknown);
+        }
 
         let has_volumes = matches!(departure.cargo, Cargo::Volumes { .. });
         self.plan.effects.push(if has_volumes { Effect::KeepTurn } else { Effect::ReleaseTurn });

@@ -22,6 +22,8 @@ const SLOW_BUGS: [LifecycleBug; 2] = [LifecycleBug::ArchiveOutdated, LifecycleBu
 const SEEDS: [u64; 2] = [1, 2];
 /// The platform restarts while a wake waits for a rollout (84), and while a sleeping cluster has a withdrawn name (93).
 const PREVIEW_SEEDS: [u64; 2] = [84, 93];
+/// The platform is restored from a backup in which a cluster is leaving its host.
+const VOLUME_SEEDS: [u64; 1] = [140];
 
 fn is_soak() -> bool {
     std::env::var_os("ALLOTMENT_SOAK").is_some()
@@ -51,7 +53,9 @@ fn unnoticed_restore_revives_an_ended_token() {
 
 #[test]
 fn invariants_hold_in_random_scripts() {
-    for script in SEEDS.map(Script::of_seed).into_iter().chain(PREVIEW_SEEDS.map(Script::with_visits)) {
+    let previews = PREVIEW_SEEDS.map(Script::with_visits);
+    let volumes = VOLUME_SEEDS.map(Script::with_volumes);
+    for script in SEEDS.map(Script::of_seed).into_iter().chain(previews).chain(volumes) {
         if !violations(&script).is_empty() {
             let shortest = script.shorten(|script| !violations(script).is_empty());
             panic!("{:#?} after {shortest}", violations(&shortest));
