@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 
 use crate::harness::{
     Server, TIMEOUT, TestEnv, client, code, create, create_namespace, external_only, impersonate,
-    kube_apiserver_in_soak, retry_forbidden, wait_for, wait_for_deletion,
+    kube_apiserver_in_soak, retry_forbidden, wait_for,
 };
 
 /// One user for each class of caller that the policy distinguishes.
@@ -231,18 +231,22 @@ async fn check_crd_names(caller: &Client, admin: &Client, prefix: Option<&str>) 
     ] {
         assert_eq!(code(crds.create(&dry, &crd(field, value.clone())).await), expect(allowed), "{field}: {value}");
     }
-    let (name, dry) = ("foo-qs.example.com", PatchParams::default().dry_run());
-    all.create(&PostParams::default(), &crd("shortNames", json!(["bar-old"]))).await.expect("the write succeeds");
-    // kube-apiserver may never finalize a CRD that is deleted while its controllers establish it.
+
+    // All callers share this CRD, because kube-apiserver can take minutes to delete one that it has just established.
+    let name = "foo-kept.example.com";
+    let mut kept = crd("shortNames", json!(["bar-old"]));
+    kept.metadata.name = Some(name.to_owned());
+    kept.spec.names.plural = "foo-kept".to_owned();
+    all.patch(name, &PatchParams::apply("test"), &Patch::Apply(&kept)).await.expect("the write succeeds");
     wait_for(&all, name, |crd| is_crd_established().matches_object(Some(crd))).await;
+
+    let dry = PatchParams::default().dry_run();
     for (short_names, allowed) in [(json!(["bar-old", "qq"]), true), (json!(["bar-new"]), false)] {
         let names = json!({"shortNames": short_names});
         let change = Patch::Merge(json!({"spec": {"names": names}, "status": {"acceptedNames": names}}));
         assert_eq!(code(crds.patch(name, &dry, &change).await), expect(allowed), "{names}");
         assert_eq!(code(crds.patch_status(name, &dry, &change).await), expect(allowed), "status: {names}");
     }
-    all.delete(name, &DeleteParams::default()).await.expect("delete succeeds");
-    wait_for_deletion(&all, name).await;
 }
 
 /// Checks the status code for creating `object`, and for patching a harmless version into it.
