@@ -155,7 +155,7 @@ impl Scope<'_> {
     }
 
     fn unfilled(&self) -> Option<Unfilled> {
-        let cluster = self.syncer.leader.controllers()?.cluster(&self.cluster.key)?;
+        let cluster = self.cached_cluster()?;
         if !Filling::is_unfinished(&cluster) || self.state.memory().filling.is_done {
             return None;
         }

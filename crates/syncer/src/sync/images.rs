@@ -16,7 +16,7 @@ use crate::translate::pulls::{self, Pulls};
 impl Scope<'_> {
     /// Returns the images as the cache of Clusters has them.
     pub(super) fn cached_images(&self) -> std::result::Result<LoadedImages, DamagedState> {
-        let cluster = self.syncer.leader.controllers().and_then(|controllers| controllers.cluster(&self.cluster.key));
+        let cluster = self.cached_cluster();
         cluster.map_or_else(|| Ok(LoadedImages::default()), |cluster| LoadedImages::of(&cluster.metadata))
     }
 

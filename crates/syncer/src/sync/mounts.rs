@@ -227,7 +227,7 @@ impl Scope<'_> {
     }
 
     fn has_report(&self) -> bool {
-        let cluster = self.syncer.leader.controllers().and_then(|it| it.cluster(&self.cluster.key));
+        let cluster = self.cached_cluster();
         cluster.is_some_and(|cluster| cluster.annotations().contains_key(REPORT))
     }
 

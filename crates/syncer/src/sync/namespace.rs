@@ -201,7 +201,7 @@ impl Scope<'_> {
     }
 
     fn reported_usage(&self) -> Option<Value> {
-        let cluster = self.syncer.leader.controllers()?.cluster(&self.cluster.key)?;
+        let cluster = self.cached_cluster()?;
         json::parse(cluster.annotations().get(HOST_USAGE)?.as_bytes()).ok()
     }
 }

@@ -27,7 +27,7 @@ const USAGE_SETTLING_TIME: Duration = Duration::from_secs(2);
 impl Scope<'_> {
     /// Returns `None` if the record is unknown or damaged. The syncer then begins no stop, and resumes no Pod.
     pub(super) fn sleep(&self) -> Option<Record> {
-        let cluster = self.syncer.leader.controllers()?.cluster(&self.cluster.key)?;
+        let cluster = self.cached_cluster()?;
         Record::of(&cluster).ok()
     }
 

@@ -72,12 +72,12 @@ impl Syncer {
 impl Scope<'_> {
     /// Returns the cluster's ClusterRequest, while it has one.
     pub(super) fn request(&self) -> Option<ObjectKey> {
-        request_of(&*self.syncer.leader.controllers()?.cluster(&self.cluster.key)?)
+        request_of(&*self.cached_cluster()?)
     }
 
     /// Returns whether the cluster only waits for its deletion, or for its first request. It then publishes nothing.
     pub(super) fn is_unclaimed(&self) -> bool {
-        let cluster = self.syncer.leader.controllers().and_then(|it| it.cluster(&self.cluster.key));
+        let cluster = self.cached_cluster();
         cluster.is_some_and(|it| it.spec.deletion_policy == Some(DeletionPolicy::WhenIdle) && request_of(&it).is_none())
     }
 

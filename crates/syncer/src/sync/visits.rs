@@ -202,13 +202,12 @@ impl Scope<'_> {
     }
 
     fn observe_visit_mode(&self) -> Option<VisitMode> {
-        let leader = &self.syncer.leader;
-        let cluster = leader.controllers()?.cluster(&self.cluster.key)?;
+        let cluster = self.cached_cluster()?;
         if Record::of(&cluster).ok()?.listening_since().is_some() {
             return Some(VisitMode::Listening);
         }
         // While the policy is unknown, the routes must still return to the Pods.
-        let on_visit = match leader.replica.sleep_policy(&cluster) {
+        let on_visit = match self.syncer.leader.replica.sleep_policy(&cluster) {
             Some(policy) => policy.on_visit,
             None => self.host.cached(Kind::Service, VISIT_SERVICE).is_some(),
         };
