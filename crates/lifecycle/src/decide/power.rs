@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::wish::{Wish, decide_wish};
-use super::{Decision, RECHECK_INTERVAL};
+use super::{Decision, POLL_INTERVAL, RECHECK_INTERVAL};
 use crate::facts::{Need, Question, Search};
 use crate::obstacle::Obstacle;
 use crate::questions::StoppedPods;
@@ -135,13 +135,13 @@ impl Decision<'_> {
         let new_activity = self.plan.next.active_at.filter(|time| Some(*time) != sleep.seen.active_at);
         let start = new_activity.unwrap_or(self.now);
         // The controllers do not run while the platform is down. Without a syncer, no Pod could start anyway.
-        let synced_since = self.facts.synced_since()?.unwrap_or(self.now);
-        if self.elapsed(start.max(synced_since)) >= ROLLOUT_TIMEOUT {
+        let synced_since = self.facts.synced_since()?;
+        if self.elapsed(start.max(synced_since.unwrap_or(self.now))) >= ROLLOUT_TIMEOUT {
             return Ok(false);
         }
 
         self.plan.next.active_at = Some(start);
-        self.recheck_after(ROLLOUT_INTERVAL);
+        self.recheck_after(if synced_since.is_some() { ROLLOUT_INTERVAL } else { POLL_INTERVAL });
         Ok(true)
     }
 
