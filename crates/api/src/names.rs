@@ -101,6 +101,8 @@ pub const DRAINING: &str = "cluster.openmcp.cloud/draining";
 pub const TENANT_REVOKED: &str = "cluster.openmcp.cloud/tenant-revoked";
 /// Annotation on a logical Cluster: the JSON list of the departed people whom its role bindings may still name.
 pub const DEPARTED_USERS: &str = "cluster.openmcp.cloud/departed-users";
+/// Annotation on a UserBlock or a Project: the IDs of its departures that each logical Cluster has applied or recorded.
+pub const APPLIED_DEPARTURES: &str = "cluster.openmcp.cloud/applied-departures";
 /// Cluster annotation: `"true"` for a spare Cluster, until it gets its first tenant.
 pub const SPARE: &str = "cluster.openmcp.cloud/spare";
 /// Purpose annotation: `namespace/name` of the next spare Cluster. It is set before the Cluster is created, so a lost

@@ -82,7 +82,7 @@ impl ErrorSubject<'_> {
 
 impl ApiError {
     /// Builds a 429 error that asks the client to retry after one second.
-    pub(crate) fn too_many_requests(message: &str) -> Self {
+    pub fn too_many_requests(message: &str) -> Self {
         let details = Details { retry_after_seconds: 1, ..Details::default() };
         ApiError { details: Some(Box::new(details)), ..ApiError::new(429, "TooManyRequests", message) }
     }

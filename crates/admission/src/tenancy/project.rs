@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use allotment_api::names::APPLIED_DEPARTURES;
 use allotment_api::placement::Toleration;
 use allotment_api::tenancy::{InvitationState, Project, ProjectTolerations, Role, names};
 use allotment_core::lifetimes;
+use allotment_core::metadata::annotation;
 use allotment_core::placement::is_whitelisted;
 use allotment_core::tenancy::{Team, TeamKind};
 use allotment_machinery::field::{FieldError, Path};
@@ -126,7 +128,19 @@ fn set_defaults(review: &Review<'_>, change: &Change<Project>, warnings: &mut Ve
     project.spec.created_by = defaults.created_by;
     StoredTolerations::of(change.old.as_ref()).mutate(review, &mut project, warnings)?;
     team::record_adoption(review, &Team::from(&change.new), old.as_ref(), &mut project.metadata)?;
+    if !review.is_privileged {
+        keep_applied_departures(&mut project, change.old.as_ref());
+    }
     Ok(project)
+}
+
+/// With that annotation, an owner could keep an invited name in the role bindings of other teams' clusters.
+fn keep_applied_departures(project: &mut Project, old: Option<&Project>) {
+    if let Some(stored) = old.and_then(|old| annotation(&old.metadata, APPLIED_DEPARTURES)) {
+        project.metadata.annotations.get_or_insert_default().insert(APPLIED_DEPARTURES.to_owned(), stored.to_owned());
+    } else if let Some(annotations) = &mut project.metadata.annotations {
+        annotations.remove(APPLIED_DEPARTURES);
+    }
 }
 
 fn validate_ownership(review: &Review<'_>, change: &Change<Project>, warnings: &mut Vec<String>) -> Result<(), Stop> {

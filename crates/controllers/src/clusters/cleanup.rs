@@ -5,7 +5,7 @@ mod api_groups;
 mod departures;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, Once};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use allotment_api::names::CLUSTER_FINALIZER;
@@ -60,8 +60,6 @@ pub(crate) struct CleanupController {
     /// Start time of this controller. Older Clusters may hold leftovers that no status lists.
     started: Timestamp,
     history: Mutex<History>,
-    /// Makes the index queue departures, once.
-    tracking: Once,
 }
 
 /// Completed sweeps and scans, by Cluster UID.
@@ -132,7 +130,6 @@ impl CleanupController {
             env,
             started,
             history: Mutex::default(),
-            tracking: Once::new(),
         }
     }
 

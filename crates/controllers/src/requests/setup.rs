@@ -21,7 +21,7 @@ use super::lifetimes::ExpiryController;
 use super::scheduler::{Scheduler, SchedulingLock};
 use super::snapshots;
 use super::spares::SparesController;
-use crate::access::AccessController;
+use crate::access::{AccessController, DeparturesController};
 use crate::admission_check::{SchedulerKey, Trust};
 use crate::area::{Controllers, DecisionLog, Registry};
 use crate::clusters::{
@@ -93,6 +93,7 @@ pub(crate) fn register(
     let cleanup =
         CleanupController::new(client.clone(), cache.clone(), providers.clone(), policies.clone(), env.clone());
     let fleets = FleetController::new(registry, cache.clone(), providers.clone(), env.clone());
+    let departures = DeparturesController::new(client.clone(), cache.clone(), providers.clone());
     let access = AccessController::new(client, cache.clone(), providers.clone(), policies, env, token_lifetime_secs);
 
     registry.controller(&cache, &queues.requests, scheduler);
@@ -104,6 +105,7 @@ pub(crate) fn register(
     registry.controller(&cache, &queues.provisioning, provisioning);
     registry.controller(&cache, &queues.cleanup, cleanup);
     registry.controller(&cache, &queues.access, access);
+    registry.controller(&cache, &queues.departures, departures);
     registry.controller(&cache, &queues.fleets, fleets);
     registry.task(remove_stray_records(cache.clone(), providers.clone()));
     Some(providers)

@@ -3,12 +3,13 @@
 //!
 //! A personal token has the person's name, so the bindings of that name would apply to its next bearer.
 
+mod sources;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::names::{DEPARTED_USERS, SYSTEM_NAMESPACE};
 use allotment_api::requests::Cluster;
-use allotment_api::tenancy::names::{INVITED_PREFIX, team_of_invited};
-use allotment_api::tenancy::{InvitationState, Project};
+use allotment_api::tenancy::Project;
 use allotment_fields::Fields as _;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -17,11 +18,13 @@ use super::released::Revocation;
 use crate::metadata::{annotate, annotation};
 use crate::requests::{RequestIndex, owns};
 use crate::write::{Kind, ObjectKey, Write};
+pub use sources::{Departure, DepartureSource};
+use sources::{covers, ended_logins, released_names};
 
 /// A name that must leave the role bindings of one cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Unbinding {
-    /// A user's name, or the result of [`all_invited`].
+    /// As in [`Departure`].
     user: String,
     /// The prefix of the tenant whose bindings lose the name. If it is empty, all bindings do.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -33,16 +36,6 @@ pub struct Unbinding {
 #[error("the annotation {DEPARTED_USERS} is damaged; review the cluster's role bindings, and remove it")]
 pub struct DamagedDepartures;
 
-/// The departures that the controllers have neither applied to a cluster, nor recorded in its Cluster.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Departures {
-    /// It is false on a standby, where nothing would empty the list.
-    is_tracking: bool,
-    queued: BTreeMap<ObjectKey, BTreeSet<Unbinding>>,
-    /// The [`released_names`] of all teams.
-    released: BTreeSet<String>,
-}
-
 impl Unbinding {
     /// Returns the effect on a cluster of a user's departure from a namespace. It spares the other tenants' bindings.
     pub fn for_departure(cluster: &Cluster, namespace: &str, user: &str) -> Vec<Self> {
@@ -53,12 +46,8 @@ impl Unbinding {
         tenants.map(|tenant| Unbinding { user: user.to_owned(), prefix: tenant.prefix.clone() }).collect()
     }
 
-    fn covers(&self, user: &str) -> bool {
-        self.user == user || team_of_invited(user).is_some_and(|team| self.user == all_invited(team))
-    }
-
     fn applies_to(&self, binding: &Value, subject: &Value) -> bool {
-        if subject.text("kind") != "User" || !self.covers(subject.text("name")) {
+        if subject.text("kind") != "User" || !covers(&self.user, subject.text("name")) {
             return false;
         }
         let scope = binding.field("metadata.namespace").as_str().unwrap_or(binding.text("metadata.name"));
@@ -67,27 +56,18 @@ impl Unbinding {
 }
 
 impl RequestIndex {
-    /// Starts to queue new departures. Those from before are in [`Self::current_departures`].
-    pub fn track_departures(&mut self) {
-        self.departures.is_tracking = true;
-    }
-
-    /// Returns the Clusters that have queued departures.
-    pub fn clusters_with_departures(&self) -> impl Iterator<Item = &ObjectKey> {
-        self.departures.queued.keys()
-    }
-
-    pub fn queued_departures(&self, cluster: &ObjectKey) -> BTreeSet<Unbinding> {
-        self.departures.queued.get(cluster).cloned().unwrap_or_default()
-    }
-
-    /// Drops the departures that have reached a cluster or its record.
-    pub fn settle_departures(&mut self, cluster: &ObjectKey, settled: &BTreeSet<Unbinding>) {
-        let Some(queued) = self.departures.queued.get_mut(cluster) else { return };
-        queued.retain(|unbinding| !settled.contains(unbinding));
-        if queued.is_empty() {
-            self.departures.queued.remove(cluster);
+    /// Returns the logical Clusters that the departures affect, and the names that each must lose.
+    pub fn plan_departures(&self, departures: &[Departure]) -> BTreeMap<ObjectKey, BTreeSet<Unbinding>> {
+        let mut plan = BTreeMap::new();
+        for (key, cluster) in self.logical_clusters() {
+            let unbind =
+                |departure: &Departure| Unbinding::for_departure(cluster, &departure.namespace, &departure.user);
+            let due: BTreeSet<Unbinding> = departures.iter().flat_map(unbind).collect();
+            if !due.is_empty() {
+                plan.insert(key.clone(), due);
+            }
         }
+        plan
     }
 
     /// Returns the people who are now blocked in a cluster's namespaces, or whose login to one of its teams has ended.
@@ -101,13 +81,13 @@ impl RequestIndex {
         for namespace in namespaces {
             let mut users: BTreeSet<&str> = self.blocks().users_in(namespace).collect();
             if let Some(team) = self.team_in(namespace) {
-                users.extend(ended_logins(&team.project));
+                users.extend(ended_logins(&team.project).map(|login| login.user.as_str()));
             }
             for user in users {
                 departures.extend(Unbinding::for_departure(cluster, namespace, user));
             }
         }
-        for user in &self.departures.released {
+        for user in &self.released_names {
             departures.extend(Unbinding::for_departure(cluster, SYSTEM_NAMESPACE, user));
         }
         departures
@@ -117,86 +97,16 @@ impl RequestIndex {
     pub fn awaits_unbinding(&self, key: &ObjectKey, user: &str) -> bool {
         let Some(cluster) = self.cluster(key) else { return false };
         let Ok(recorded) = recorded_departures(cluster) else { return true };
-        let queued = self.departures.queued.get(key).into_iter().flatten();
-        queued.chain(&recorded).any(|unbinding| unbinding.covers(user))
+        recorded.iter().any(|unbinding| covers(&unbinding.user, user))
     }
 
-    /// Queues the departures that follow from a change of a Project.
-    pub(crate) fn queue_team_departures(&mut self, old: Option<&Project>, new: Option<&Project>) {
-        let were_released = old.map(released_names).unwrap_or_default();
-        self.departures.released.retain(|user| !were_released.contains(user));
-        let Some(new) = new else { return };
-
-        let had_ended = old.map(ended_logins).unwrap_or_default();
-        for user in ended_logins(new).difference(&had_ended) {
-            self.queue_departure(&new.namespace_name(), user);
+    /// Keeps the names that any team has released up to date with a change of a Project.
+    pub(crate) fn update_released_names(&mut self, old: Option<&Project>, new: Option<&Project>) {
+        for departure in old.into_iter().flat_map(released_names) {
+            self.released_names.remove(&departure.user);
         }
-
-        let released = released_names(new);
-        for user in released.difference(&were_released) {
-            self.queue_departure(SYSTEM_NAMESPACE, user);
-        }
-        self.departures.released.extend(released);
+        self.released_names.extend(new.into_iter().flat_map(released_names).map(|departure| departure.user));
     }
-
-    /// Queues a departure for each logical cluster of a namespace, so that it survives the user's return.
-    pub(crate) fn queue_departure(&mut self, namespace: &str, user: &str) {
-        if !self.departures.is_tracking {
-            return;
-        }
-
-        let mut due = Vec::new();
-        for (key, cluster) in self.logical_clusters() {
-            let unbindings = Unbinding::for_departure(cluster, namespace, user);
-            due.extend(unbindings.into_iter().map(|unbinding| (key.clone(), unbinding)));
-        }
-        for (key, unbinding) in due {
-            self.departures.queued.entry(key).or_default().insert(unbinding);
-        }
-    }
-}
-
-/// Returns the invited users of a team who have neither a login nor an unused invitation.
-fn ended_logins(project: &Project) -> BTreeSet<&str> {
-    let mut ended = BTreeSet::new();
-    let mut valid = BTreeSet::new();
-    for invitation in &project.spec.invitations {
-        let user = invitation.user.as_str();
-        if invitation.state != InvitationState::Ended {
-            valid.insert(user);
-        } else if team_of_invited(user) == project.metadata.name.as_deref() {
-            ended.insert(user);
-        }
-    }
-    &ended - &valid
-}
-
-/// Returns the names of a team's former logins that another person is about to get, or can get.
-///
-/// Any cluster can have bound them. Unlike a logout, neither cause is open to an invited user: only an operator can
-/// invite such a name again, and a later team with this name takes the permission to create Projects.
-fn released_names(project: &Project) -> BTreeSet<String> {
-    let users_in = |state: InvitationState| -> BTreeSet<&String> {
-        project.spec.invitations.iter().filter(|it| it.state == state).map(|it| &it.user).collect()
-    };
-    let logged_in = users_in(InvitationState::Accepted);
-    let ended = users_in(InvitationState::Ended);
-    let team = project.metadata.name.as_deref().unwrap_or_default();
-
-    if project.metadata.deletion_timestamp.is_some() {
-        let has_had_login = !logged_in.is_empty() || !ended.is_empty();
-        return BTreeSet::from_iter(has_had_login.then(|| all_invited(team)));
-    }
-
-    // An invitation for a user who is still logged in only replaces their login.
-    let former = &ended - &logged_in;
-    let returning = &former & &users_in(InvitationState::Pending);
-    returning.into_iter().filter(|user| team_of_invited(user) == Some(team)).cloned().collect()
-}
-
-/// Returns one name for all invited users of a team, who could otherwise add a thousand entries for each cluster.
-fn all_invited(team: &str) -> String {
-    format!("{INVITED_PREFIX}{team}:*")
 }
 
 /// Returns the departures that could not be applied to a cluster.

@@ -35,7 +35,6 @@ use super::copies::CopyInputs;
 use super::expressions::Equivalences;
 use super::queue::{QueueOrder, Rank};
 use super::versions::{SupportedVersions, Version};
-use crate::access::departures::Departures;
 use crate::conditions::{find, is_true};
 use crate::dependents::Links;
 use crate::selectors::selects;
@@ -110,7 +109,8 @@ pub struct RequestIndex {
     pub(crate) equivalences: Equivalences,
     pub(crate) namespaces: BTreeMap<String, BTreeMap<String, String>>,
     pub(crate) clusters: KeyMap<ObjectKey, Arc<Cluster>>,
-    pub(crate) departures: Departures,
+    /// The names of former logins that a team can give to another person.
+    pub(crate) released_names: BTreeSet<String>,
     pub(crate) requests: KeyMap<ObjectKey, Arc<ClusterRequest>>,
     /// The keys of `requests`, in order.
     pub(crate) request_keys: BTreeSet<ObjectKey>,
@@ -169,7 +169,7 @@ impl RequestIndex {
             equivalences: Equivalences::default(),
             namespaces: BTreeMap::new(),
             clusters: KeyMap::default(),
-            departures: Departures::default(),
+            released_names: BTreeSet::new(),
             requests: KeyMap::default(),
             request_keys: BTreeSet::new(),
             deleting_released: BTreeSet::new(),

@@ -17,6 +17,7 @@ use super::roles::{
 };
 use super::snapshot::in_namespace;
 use super::{Action, Plan, Precondition, Resource, Snapshot, Team, TeamKind};
+use crate::access::departures::DepartureSource as _;
 use crate::bypass::bypass_message;
 use crate::conditions::DesiredCondition;
 use crate::metadata::{annotation, has_finalizer};
@@ -137,8 +138,7 @@ impl<'a> Lifecycle<'a> {
     pub(super) fn decide_teardown(&self, now: Timestamp) -> Option<Plan> {
         let release = || {
             let roles = without_blocked(self.snapshot, &self.team, render_expiring_role(&self.team, now), now);
-            decide_roles(self.snapshot, &self.team.key, &roles)
-                .or_else(|| has_finalizer(self.team.metadata, FINALIZER).then(|| self.set_finalizer(false)))
+            decide_roles(self.snapshot, &self.team.key, &roles).or_else(|| self.remove_finalizer())
         };
         match self.namespace {
             NamespaceState::Active(namespace) => {
@@ -153,6 +153,16 @@ impl<'a> Lifecycle<'a> {
             NamespaceState::Terminating => self.decide_setup(now),
             NamespaceState::Missing | NamespaceState::Foreign(_) => release(),
         }
+    }
+
+    /// A later team can invite the same names, so they must first leave the clusters' role bindings.
+    fn remove_finalizer(&self) -> Option<Plan> {
+        let project =
+            self.snapshot.projects.get(&self.team.key.name).filter(|_| self.team.key.kind == TeamKind::Project);
+        if project.is_some_and(|project| !project.pending_departures().is_empty()) {
+            return None;
+        }
+        has_finalizer(self.team.metadata, FINALIZER).then(|| self.set_finalizer(false))
     }
 
     /// Returns the condition of a deletion that waits for an operator to delete the original bindings that `blocks`.

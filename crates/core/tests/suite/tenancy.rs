@@ -4,6 +4,7 @@ mod blocks;
 mod fixture;
 
 use allotment_api::tenancy::names::{ADOPTED_NAMESPACE, KEEP_NAMESPACE, LOCKED, MANUAL_TOLERATIONS, PROJECT_UIDS};
+use allotment_core::access::departures::DepartureSource as _;
 use allotment_core::tenancy::Resource::{
     ClusterRole, ClusterRoleBinding, Namespace, Project, ProjectGroup, RoleBinding, Seed, SeedBinding,
 };
@@ -157,6 +158,21 @@ fn forced_deletion_leaves_no_roles() {
         api.delete(Project, "rival");
         api.converge();
         assert!(!api.objects.keys().any(|(_, key)| key.name.contains(":rival:")));
+    });
+}
+
+#[test]
+fn deletion_waits_until_the_invited_names_have_left_the_clusters() {
+    check(|api| {
+        let login = json!({"user": "invited:rival:kim", "codeDigest": "a", "state": "Accepted"});
+        api.put(Project, "rival", json!({"spec": {"invitations": [login]}}));
+        api.delete(Project, "rival");
+        api.converge();
+        let waiting: allotment_api::tenancy::Project = from_value(api.get(Project, "rival").clone()).expect("it stays");
+
+        api.put(Project, "rival", serde_json::from_str(&waiting.mark_applied()).expect("JSON"));
+        api.converge();
+        assert!(api.get(Project, "rival").is_null());
     });
 }
 

@@ -1,4 +1,4 @@
-//! The admission plugin that checks a UserBlock against its team, and previews a block or a revocation.
+//! The admission plugin that checks a UserBlock against its team, guards its deletion, and previews a block or a revocation.
 
 use std::sync::Arc;
 
@@ -7,9 +7,11 @@ use allotment_admission::signed_texts::ACCESS_REQUESTS;
 use allotment_admission::warnings::bounded;
 use allotment_api::catalog;
 use allotment_api::names::GROUP;
+use allotment_api::requests::UserBlock;
 use allotment_api::tenancy::Role;
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
+use allotment_core::access::departures::DepartureSource as _;
 use allotment_core::access::people::describe_block;
 use allotment_core::requests::RequestIndex;
 use allotment_core::tenancy::Team;
@@ -40,6 +42,9 @@ impl InProcessAdmission for UserBlocks {
                 return Ok(Vec::new());
             }
             return Ok(bounded(preview_revocation(&self.0, request.old).await, 0, ""));
+        }
+        if request.resource == USER_BLOCKS && request.operation == AdmissionOperation::Delete {
+            return check_unblock(request).map(|()| Vec::new());
         }
         if !writes_object(request) {
             return Ok(Vec::new());
@@ -74,6 +79,21 @@ impl UserBlocks {
     fn read<T>(&self, read: impl FnOnce(&RequestIndex) -> T) -> Option<T> {
         Some(self.0.controllers.with_complete_index()?.with_index(read))
     }
+}
+
+/// Keeps a block until its user has left the clusters' role bindings. Clients repeat a request that gets 429.
+fn check_unblock(request: &AdmissionRequest<'_>) -> Result<(), ApiError> {
+    let block: UserBlock =
+        serde_json::from_slice(&request.old.to_vec()).map_err(|error| ApiError::internal(error.to_string()))?;
+    if block.pending_departures().is_empty() {
+        return Ok(());
+    }
+
+    let user = &block.spec.user;
+    Err(ApiError::too_many_requests(&format!(
+        "the platform is still taking user {user:?} out of the clusters' role bindings; retry, or ask an administrator \
+         to run `allot doctor`"
+    )))
 }
 
 /// Returns whether a caller who is no owner would block someone who can be one.

@@ -12,6 +12,7 @@ use allotment_api::tenancy::{Invitation, InvitationState, Project};
 use allotment_apiserver::auth::UserInfo;
 use allotment_apiserver::service::RouteRequest;
 use allotment_apiserver::status::ApiError;
+use allotment_core::access::departures::DepartureSource as _;
 use allotment_core::tenancy::login_binding_name;
 use allotment_machinery::names::dns1123_label;
 use allotment_pki::login::{digest, new_secret, team_of};
@@ -53,6 +54,7 @@ impl Logins {
         loop {
             let mut project = self.project(team).await?.ok_or_else(unknown)?;
             let namespace = project.spec.namespace.clone().unwrap_or_default();
+            let departures = project.pending_departures();
             let mut invitations = project.spec.invitations.iter_mut();
             let invitation = invitations.find(|it| it.code_digest == digest(code)).ok_or_else(unknown)?;
             audit(request, invitation);
@@ -64,6 +66,11 @@ impl Logins {
             }
             if let Some(expiry) = invitation.expires_at.as_ref().filter(|it| it.0 <= self.env.now()) {
                 return Err(unauthorized(format!("the invitation expired at {}; ask for a new one", expiry.0)));
+            }
+            // Only the pending invitation says that the name's earlier bindings must go. The request's timeout ends the wait.
+            if departures.iter().any(|departure| departure.covers(&invitation.user)) {
+                tokio::time::sleep(POLL_INTERVAL).await;
+                continue;
             }
             invitation.state = InvitationState::Accepted;
             invitation.login_digest = digest(&secret);

@@ -2,6 +2,7 @@
 
 mod audit;
 mod creators;
+mod departures;
 mod invitations;
 mod issuers;
 mod leaving;

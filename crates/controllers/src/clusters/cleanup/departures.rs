@@ -1,6 +1,8 @@
 //! Keeps trying to take departed people out of a logical cluster's role bindings
 //! (docs/adr/access.md#names-in-role-bindings).
 
+use std::collections::BTreeSet;
+
 use allotment_api::requests::Cluster;
 use allotment_core::access::is_logical;
 use allotment_framework::{Next, ObjectKey, ReconcileError};
@@ -10,25 +12,18 @@ use super::{CleanupController, RETRY_INTERVAL};
 use crate::remote::departures::Unbinder;
 
 impl CleanupController {
-    /// Applies the queued and the recorded departures, whatever the state of the Cluster.
+    /// Applies the recorded departures, whatever the state of the Cluster.
     pub(super) async fn unbind_departed(&self, key: &ObjectKey) -> Result<Next, ReconcileError> {
-        // The first reconcile follows the initial lists, whose blocks are no new departures.
-        self.tracking.call_once(|| self.cache.write().index.track_departures());
-
-        let queued = self.cache.read().index.queued_departures(key);
         let cluster = self.cache.read().clusters.get(key).cloned();
-        let mut is_complete = true;
-        if let Some(cluster) = cluster.filter(|cluster| is_logical(cluster)) {
-            is_complete = self.unbinder().apply_or_record(&cluster, &queued).await? && self.catch_up(&cluster).await;
-        }
+        let Some(cluster) = cluster.filter(|cluster| is_logical(cluster)) else { return Ok(Next::Change) };
 
-        if !queued.is_empty() {
-            self.cache.write().index.settle_departures(key, &queued);
-        }
+        let is_applied = self.unbinder().apply_or_record(&cluster, &BTreeSet::new()).await?;
+        let is_complete = is_applied && self.catch_up(&cluster).await;
         Ok(if is_complete { Next::Change } else { Next::After(RETRY_INTERVAL) })
     }
 
-    /// Applies the departures that an earlier leader may have missed. Returns false if that must be retried.
+    /// Repeats the departures that still hold, because a restored or reattached cluster can be older than they are.
+    /// Returns false if that must be retried.
     async fn catch_up(&self, cluster: &Cluster) -> bool {
         // It follows the sweep, which waits after a start until the clusters are served.
         let uid = cluster.uid().unwrap_or_default();

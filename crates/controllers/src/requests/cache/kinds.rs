@@ -289,8 +289,8 @@ impl Cached<State> for UserBlock {
         state.index.set_block(&change.key, change.after.as_ref().map(|block| &block.spec));
     }
 
-    fn enqueue(state: &State, queues: &Queues, _change: &Change<Self>) {
-        state.enqueue_departures(queues);
+    fn enqueue(_state: &State, queues: &Queues, change: &Change<Self>) {
+        queues.add_departures(change);
     }
 }
 

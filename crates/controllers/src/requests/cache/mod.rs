@@ -28,8 +28,9 @@ use allotment_api::requests::{
     AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ClusterSnapshot,
     ExistingConfig, KindConfig, ObjectRef, ProviderConfig, Purpose, TraitEquivalence, UserBlock,
 };
+use allotment_core::access::departures::DepartureSource;
 use allotment_core::requests::{QueueOrder, Rank, RequestIndex, Step, schedule_with_waiting};
-use allotment_framework::{MAX_CONCURRENCY, ObjectCache, ObjectKey, Queue};
+use allotment_framework::{Change, MAX_CONCURRENCY, ObjectCache, ObjectKey, Queue};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
@@ -62,6 +63,8 @@ pub struct Queues {
     /// Clusters, for the cleanup controller.
     pub cleanup: Arc<Queue<ObjectKey>>,
     pub access: Arc<Queue<ObjectKey>>,
+    /// UserBlocks and Projects that have pending departures. The key of a Project has no namespace.
+    pub(crate) departures: Arc<Queue<ObjectKey>>,
     /// Purposes, for the spares controller.
     pub purposes: Arc<Queue<ObjectKey>>,
     pub providers: Arc<Queue<ObjectKey>>,
@@ -72,6 +75,14 @@ pub struct Queues {
     pub(crate) gardener_configs: Arc<Queue<ObjectKey>>,
     pub(crate) hosts: Arc<Queue<ObjectKey>>,
     pub(crate) snapshots: Arc<Queue<ObjectKey>>,
+}
+
+impl Queues {
+    fn add_departures(&self, change: &Change<impl DepartureSource>) {
+        if change.after.as_ref().is_some_and(|source| !source.pending_departures().is_empty()) {
+            self.departures.add(change.key.clone());
+        }
+    }
 }
 
 /// All objects that the controllers read.
@@ -109,7 +120,7 @@ pub struct State {
     /// The UID of a Cluster, and the key of each AccessRequest that is provisioned in it.
     access_by_cluster: BTreeSet<(String, ObjectKey)>,
     pub policies: ObjectCache<AccessPolicy>,
-    blocks: ObjectCache<UserBlock>,
+    pub(crate) blocks: ObjectCache<UserBlock>,
     pub(crate) snapshots: ObjectCache<ClusterSnapshot>,
     /// Namespaces, for their labels.
     pub namespaces: ObjectCache<Namespace>,
@@ -137,11 +148,6 @@ impl State {
         // Enqueue more equivalent requests than there are workers, so that no worker idles when capacity frees up.
         let snapshot = RequestIndex::with_provisioning_deadline(seconds).with_representatives(2 * MAX_CONCURRENCY);
         State { index: snapshot.with_shoot_names(shoot_name_of).with_uid_hash(uid_hash), ..State::default() }
-    }
-
-    /// Enqueues the Clusters whose role bindings must lose a name.
-    fn enqueue_departures(&self, queues: &Queues) {
-        self.index.clusters_with_departures().for_each(|key| queues.cleanup.add(key.clone()));
     }
 
     /// Returns the heartbeat Lease of an external provider.

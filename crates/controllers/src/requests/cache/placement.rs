@@ -65,6 +65,12 @@ pub(crate) fn watch_placement(
     Some(cache)
 }
 
+impl State {
+    pub(crate) fn project(&self, key: &ObjectKey) -> Option<&Arc<Project>> {
+        self.placement.projects.get(key)
+    }
+}
+
 impl RequestsCache {
     /// Returns a number that changes with the placement rule.
     pub(crate) fn placement_revision(&self) -> u64 {
@@ -157,8 +163,8 @@ impl Cached<State> for Project {
         state.index.set_members(&TeamKind::Project.named(&change.key.name), team.as_ref());
     }
 
-    fn enqueue(state: &State, queues: &Queues, _change: &Change<Self>) {
-        state.enqueue_departures(queues);
+    fn enqueue(state: &State, queues: &Queues, change: &Change<Self>) {
+        queues.add_departures(change);
         state.enqueue_owner_only_hosts(queues);
     }
 }

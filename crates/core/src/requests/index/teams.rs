@@ -59,7 +59,7 @@ impl RequestIndex {
             };
             self.dirty.access.extend(self.teams.holders.iter().filter(is_affected).map(|(key, _)| key.clone()));
         }
-        self.queue_team_departures(old.as_ref().map(|it| &*it.project), new.as_ref().map(|it| &*it.project));
+        self.update_released_names(old.as_ref().map(|it| &*it.project), new.as_ref().map(|it| &*it.project));
         self.teams.by_name.extend(new.map(|entry| (name.to_owned(), entry)));
     }
 
@@ -109,9 +109,6 @@ impl RequestIndex {
     pub fn set_block(&mut self, key: &ObjectKey, block: Option<&UserBlockSpec>) {
         if !self.teams.blocks.set(key, block) {
             return;
-        }
-        if let Some(block) = block {
-            self.queue_departure(&key.namespace, &block.user);
         }
 
         let applies_to = |access: &AccessRequest| {
