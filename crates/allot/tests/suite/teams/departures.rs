@@ -14,7 +14,9 @@ use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
 
 use super::{Fixture, arguments_of};
-use crate::harness::{client, client_from, code, create, eventually, external_only, kube_apiserver_in_soak};
+use crate::harness::{
+    client, client_from, client_without_retries, code, create, eventually, external_only, kube_apiserver_in_soak,
+};
 
 const KIM: &str = "invited:shop:kim";
 const OMAR: &str = "oidc:omar";
@@ -25,7 +27,7 @@ const POLICY: &str = "stall-departures";
 async fn unblock_and_login_wait_for_a_departure_that_a_crash_has_interrupted() {
     external_only!("an admission policy must refuse the platform's own writes");
     let fixture = Fixture::new().await;
-    let admin = client(&fixture.env.kubeconfig()).await;
+    let admin = client_without_retries(&std::fs::read_to_string(fixture.env.kubeconfig()).expect("a file")).await;
     fixture.member("kim", "--team shop");
     let kubeconfig = fixture.operate("create cluster dev -n garden-shop --static --write-kubeconfig -", "Created");
     let bindings = Api::<RoleBinding>::default_namespaced(client_from(&kubeconfig).await);
@@ -66,10 +68,11 @@ async fn unblock_and_login_wait_for_a_departure_that_a_crash_has_interrupted() {
 async fn only_the_platform_says_that_a_teams_departures_are_applied() {
     kube_apiserver_in_soak!();
     let fixture = Fixture::new().await;
-    let projects = Api::<Project>::all(client(&fixture.env.kubeconfig()).await);
+    let owner = fixture.member("kim", "--team shop --role owner");
+    let projects = Api::<Project>::all(client(&owner.kubeconfig()).await);
 
     let forged = Patch::Merge(json!({"metadata": {"annotations": {APPLIED_DEPARTURES: "forged"}}}));
-    let stored = projects.patch("shop", &PatchParams::default(), &forged).await.expect("the write succeeds");
+    let stored = eventually(async || projects.patch("shop", &PatchParams::default(), &forged).await).await;
     assert_eq!(stored.annotations().get(APPLIED_DEPARTURES), None);
 }
 
