@@ -1,7 +1,7 @@
 //! Finds what OpenShift would reject or implement, and the updater only reports.
 
 use allotment_api::reasons::{ConditionType, UpdaterReason};
-use allotment_api::releases::ClusterVersionStatus;
+use allotment_api::releases::{ClusterVersionStatus, UpdateState};
 use allotment_machinery::text::truncate;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
@@ -29,8 +29,8 @@ impl Warnings {
     pub fn new(record: &ClusterRecord, new: &ReleaseInfo, operators: &[Value], spec: &Value) -> Self {
         let operators: Vec<_> = operators.iter().filter_map(objection).collect();
         // The history changes in the same write as the condition, so a crash before it loses no warning.
-        let old = record.status().and_then(|status| status.history.first()).map(|entry| &entry.version);
-        let update = old.filter(|old| **old != new.version).map(|old| check_update(old, new, &operators));
+        let status = record.status().filter(|it| it.history.first().is_some_and(|last| last.version != new.version));
+        let update = status.map(|status| check_update(&Origin::of(status, &operators), new));
         let mut ignored = Vec::new();
         find_ignored("spec", spec, &json!(record.cluster_version.as_ref().map(|it| &it.spec)), &mut ignored);
         let fields = (!ignored.is_empty()).then(|| {
@@ -73,21 +73,48 @@ impl Warnings {
     }
 }
 
-fn check_update(old: &str, new: &ReleaseInfo, operators: &[String]) -> Vec<(UpdaterReason, String)> {
-    let (Ok(from), Ok(to)) = (Version::parse(old), Version::parse(&new.version)) else { return Vec::new() };
+/// The state from which a cluster updates.
+struct Origin<'a> {
+    /// The last completed version, because a partial one may not have run its migrations.
+    version: &'a str,
+    /// The causes of `Upgradeable=False`.
+    obstacles: Vec<(UpdaterReason, String)>,
+}
+
+impl<'a> Origin<'a> {
+    fn of(status: &'a ClusterVersionStatus, operators: &[String]) -> Self {
+        let completed = status.history.iter().find(|entry| entry.state == UpdateState::Completed);
+        let version = completed.or(status.history.first()).map_or("", |entry| &entry.version);
+
+        let mut obstacles =
+            Vec::from_iter(operators.iter().map(|it| (UpdaterReason::OperatorNotUpgradeable, it.clone())));
+        let own = conditions::find(&status.conditions, ConditionType::Upgradeable).filter(|it| it.status == "False");
+        // The condition's copy of the operators' objections may be out of date.
+        if let Some(own) = own
+            && let Some(reason) = UpdaterReason::from_text(&own.reason)
+            && reason != UpdaterReason::OperatorNotUpgradeable
+        {
+            obstacles.push((reason, format!("the ClusterVersion forbids a minor update: {}", own.message)));
+        }
+        Origin { version, obstacles }
+    }
+}
+
+fn check_update(origin: &Origin<'_>, new: &ReleaseInfo) -> Vec<(UpdaterReason, String)> {
+    let (Ok(from), Ok(to)) = (Version::parse(origin.version), Version::parse(&new.version)) else { return Vec::new() };
     let mut objections = Vec::new();
     if to.cmp_precedence(&from).is_le() {
         return objections;
     }
     // A payload without the list says nothing about updates.
-    if !new.previous.is_empty() && !new.previous.iter().any(|previous| previous == old) {
+    if !new.previous.is_empty() && !new.previous.iter().any(|previous| previous == origin.version) {
         let newest = new.previous.iter().max_by_key(|it| Version::parse(it).ok()).map_or("", String::as_str);
         let message =
             format!("{to} does not list {from} in `previous`; update through a listed version, such as {newest}");
         objections.push((UpdaterReason::NotInPrevious, message));
     }
     if (to.major, to.minor) != (from.major, from.minor) {
-        objections.extend(operators.iter().map(|it| (UpdaterReason::OperatorNotUpgradeable, it.clone())));
+        objections.extend(origin.obstacles.iter().cloned());
     }
     objections
 }
@@ -128,8 +155,28 @@ mod tests {
         ] {
             let previous = previous.iter().map(|it: &&str| (*it).to_owned()).collect();
             let new = ReleaseInfo { version: to.to_owned(), previous, ..ReleaseInfo::default() };
-            let objections = check_update("1.0.0", &new, &["dns".to_owned()]);
+            let objections = check_update(&Origin::of(&status(&[("1.0.0", "Completed")]), &["dns".to_owned()]), &new);
             assert_eq!(Vec::from_iter(objections.into_iter().map(|(reason, _)| reason)), expected, "{to}");
         }
+    }
+
+    #[test]
+    fn update_past_an_unfinished_version_or_an_override_gets_a_warning() {
+        let mut status = status(&[("2.0.0", "Partial"), ("1.0.0", "Completed")]);
+        let reason = UpdaterReason::ClusterVersionOverridesSet;
+        status.conditions =
+            vec![conditions::build("Upgradeable", Some(false), reason.as_str(), "", &[], None, Timestamp::UNIX_EPOCH)];
+
+        let new = ReleaseInfo { version: "3.0.0".to_owned(), previous: vec!["2.0.0".to_owned()], ..Default::default() };
+        let objections = check_update(&Origin::of(&status, &[]), &new);
+        assert_eq!(Vec::from_iter(objections.into_iter().map(|it| it.0)), [UpdaterReason::NotInPrevious, reason]);
+    }
+
+    fn status(history: &[(&str, &str)]) -> ClusterVersionStatus {
+        let entry = |(version, state): &(&str, &str)| {
+            let entry = json!({"version": version, "state": state, "startedTime": "2027-01-01T00:00:00Z"});
+            serde_json::from_value(entry).unwrap()
+        };
+        ClusterVersionStatus { history: history.iter().map(entry).collect(), ..ClusterVersionStatus::default() }
     }
 }
