@@ -215,7 +215,11 @@ impl Destination {
     }
 
     async fn deployment(&self) -> Result<Option<Deployment>> {
-        let deployment = self.deployments().get_opt(CONTROLLERS).await;
+        let deployment = match self.deployments().get(CONTROLLERS).await {
+            // A workerless Shoot does not serve the kind, and its response is no Status.
+            Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
+            found => found.map(Some),
+        };
         deployment.with_context(|| format!("cannot read Deployment {SYSTEM_NAMESPACE}/{CONTROLLERS}"))
     }
 

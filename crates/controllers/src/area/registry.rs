@@ -71,6 +71,15 @@ impl Registry {
         K: Cached<S> + Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send,
         S: CacheState,
     {
+        self.watch_optional_with(cache, WatchOptions::<K>::default());
+    }
+
+    /// Works like [`Self::watch_optional`], with options.
+    pub(crate) fn watch_optional_with<K, S>(&mut self, cache: &Arc<Cache<S>>, options: WatchOptions<K>)
+    where
+        K: Cached<S> + Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send,
+        S: CacheState,
+    {
         let cache = cache.clone();
         let pending = Mutex::new(Some(cache.barrier.add_watch()));
         let mark_listed: Arc<dyn Fn() + Send + Sync> = Arc::new(move || {
@@ -80,7 +89,7 @@ impl Registry {
             }
         });
         let optional = OptionalKind { kind: consumer::<K, S>(cache.clone()), mark_listed: mark_listed.clone() };
-        self.watches.subscribe(WatchOptions::<K>::default(), Box::new(optional), move |event| {
+        self.watches.subscribe(options, Box::new(optional), move |event| {
             let is_listed = matches!(event, Event::InitDone);
             cache.apply_event(event);
             if is_listed {

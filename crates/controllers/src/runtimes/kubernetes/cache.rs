@@ -62,9 +62,10 @@ cached!(
 /// Registers the cache and its watches.
 pub(super) fn register(registry: &mut Registry, notifier: Notifier) -> Arc<Cache<State>> {
     let cache = registry.add_cache(State { notifier, ..State::default() });
-    registry.watch_with(&cache, labelled(), identity::<StatefulSet>);
+    // A workerless Shoot serves neither of these two kinds.
+    registry.watch_optional_with(&cache, labelled::<StatefulSet>());
+    registry.watch_optional_with(&cache, labelled::<PodDisruptionBudget>());
     registry.watch_with(&cache, labelled(), identity::<Service>);
-    registry.watch_with(&cache, labelled(), identity::<PodDisruptionBudget>);
     registry.watch_with(&cache, labelled(), identity::<ConfigMap>);
     registry.watch_with(&cache, labelled(), identity::<PersistentVolumeClaim>);
     registry.watch_with(&cache, labelled(), |pod: Pod| Pod { spec: None, ..pod });
