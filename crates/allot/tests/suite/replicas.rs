@@ -169,8 +169,10 @@ async fn webhook_rules_cover_only_allotment_groups() {
     let validating = Api::<ValidatingWebhookConfiguration>::all(admin).list(&ListParams::default()).await;
     let (mutating, validating) = (mutating.expect("list succeeds").items, validating.expect("list succeeds").items);
     for metadata in [&mutating[0].metadata, &validating[0].metadata] {
-        let label = metadata.labels.as_ref().and_then(|labels| labels.get("admissions.enforcer/disabled"));
-        assert_eq!(label.map(String::as_str), Some("true"), "AKS would add its own selectors");
+        for key in ["admissions.enforcer/disabled", "remediation.webhook.shoot.gardener.cloud/exclude"] {
+            let label = metadata.labels.as_ref().and_then(|labels| labels.get(key));
+            assert_eq!(label.map(String::as_str), Some("true"), "without {key}, a service would change the webhooks");
+        }
     }
     let mutating = mutating.into_iter().flat_map(|found| found.webhooks);
     let mut validating: Vec<_> = validating.into_iter().flat_map(|found| found.webhooks).flatten().collect();

@@ -42,6 +42,8 @@ pub(crate) const LEADER_ANNOTATION: &str = "cluster.openmcp.cloud/kept-by";
 const DIGEST_ANNOTATION: &str = "cluster.openmcp.cloud/webhooks-digest";
 /// Label that keeps AKS from adding its own namespace selectors, which the platform would remove again and again.
 const AKS_OPT_OUT_LABEL: &str = "admissions.enforcer/disabled";
+/// Label that keeps Gardener from setting a webhook's failure policy to `Ignore`, which would open its guard.
+const GARDENER_OPT_OUT_LABEL: &str = "remediation.webhook.shoot.gardener.cloud/exclude";
 /// Name of both configurations.
 pub(crate) const NAME: &str = "allotment";
 /// The webhook for the kinds of disabled areas, and its Service, which does not exist. The API server's error quotes both.
@@ -293,7 +295,8 @@ impl Configurations<'_> {
 
     fn metadata(&self) -> ObjectMeta {
         let term = BTreeMap::from([(LEADER_ANNOTATION.to_owned(), self.term.to_owned())]);
-        let labels = BTreeMap::from([(AKS_OPT_OUT_LABEL.to_owned(), "true".to_owned())]);
+        let labels =
+            BTreeMap::from([AKS_OPT_OUT_LABEL, GARDENER_OPT_OUT_LABEL].map(|key| (key.to_owned(), "true".to_owned())));
         ObjectMeta {
             name: Some(NAME.to_owned()),
             labels: Some(labels),
