@@ -146,7 +146,7 @@ pub fn error_hint(error: &(dyn std::error::Error + 'static)) -> &'static str {
         if let Some(kube::Error::Api(status)) = cause.downcast_ref::<kube::Error>() {
             return match status.code {
                 403 if is_rbac_denial(&status.message) => {
-                    "; a permission is missing: deploy/controllers/rbac.yaml lists the required RBAC rules"
+                    "; a permission is missing: for the platform's own API, deploy/controllers/rbac.yaml lists the rules"
                 }
                 404 if status.details.is_none() || is_unknown_resource(&status.message) => {
                     "; the API server does not serve this kind: if its CustomResourceDefinition was deleted, the \

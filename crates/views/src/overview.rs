@@ -6,6 +6,7 @@ use allotment_api::names;
 use allotment_api::reasons::{ConditionType, Verdict};
 use allotment_api::requests::{Cluster, ClusterProvider, ClusterRequest, Purpose};
 use allotment_core::conditions;
+use allotment_core::providers::gardener::ShootFault;
 use allotment_core::quota::UsageReport;
 use allotment_core::requests::{MAX_TENANT_RECORDS, counts_against};
 use k8s_openapi::jiff::Timestamp;
@@ -244,6 +245,7 @@ fn health(cluster: &Cluster) -> &'static str {
         () if ConditionType::Ready.is_true(conditions) => "Ready",
         () if allotment_core::providers::is_starting(cluster) => "Starting",
         () if ConditionType::Provisioned.is_true(conditions) => "Unhealthy",
+        () if ShootFault::of(cluster).is_some_and(|fault| fault.is_lasting) => "Failed",
         () => "Creating",
     }
 }
@@ -325,7 +327,7 @@ pub fn capacity(cluster: &ClusterSummary, limits: &BTreeMap<&str, usize>) -> Opt
 /// Ranks Clusters by health, worst first.
 pub fn health_rank(cluster: &ClusterSummary) -> i64 {
     match cluster.health {
-        "Unhealthy" => 0,
+        "Unhealthy" | "Failed" => 0,
         "DeletionBlocked" => 1,
         "Withdrawn" => 2,
         "Creating" | "Starting" => 3,

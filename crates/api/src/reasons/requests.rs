@@ -143,6 +143,8 @@ string_enums! {
         ClusterReady,
         /// The Cluster has not become usable yet.
         ClusterCreating,
+        /// The garden has rejected the Cluster's Shoot, or has failed to create it. The platform keeps trying.
+        ClusterFailed,
         /// The Cluster was usable but is now unhealthy. While its control plane starts again, the reason is `Starting` instead.
         ClusterUnhealthy,
         /// The Cluster will be deleted once it is unused. Existing grants keep working, but nothing new is granted.

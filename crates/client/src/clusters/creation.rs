@@ -291,7 +291,8 @@ pub async fn wait_until_ready(scope: &Scope, name: &str, is_new: bool) -> Result
 pub async fn wait_with_hint(scope: &Scope, name: &str, is_new: bool, hint: &str) -> Result<ClusterRequest, Failure> {
     let delete = format!("`allot delete cluster {}`", scope.arguments(name));
     let wait = async || {
-        let waited = request_status::wait(&scope.platform, &scope.namespace, name, scope.deadline(), is_lost).await;
+        let give_up = |request: &ClusterRequest| is_lost(request) || creation_failure(request).is_some();
+        let waited = request_status::wait(&scope.platform, &scope.namespace, name, scope.deadline(), give_up).await;
         waited.map_err(|failure| anyhow!("{}\nhint: {hint}", errors::describe(&failure.error)))
     };
     let mut request = wait().await?;
@@ -305,6 +306,11 @@ pub async fn wait_with_hint(scope: &Scope, name: &str, is_new: bool, hint: &str)
     }
     if is_lost(&request) {
         return Err(anyhow!("the Cluster behind {name} was deleted; run {delete}, then create it again").into());
+    }
+    if let Some(cause) = creation_failure(&request) {
+        return Err(
+            anyhow!("cluster {name} is {cause}\nhint: the platform keeps trying. To give up, run {delete}.").into()
+        );
     }
     if let Some(typo) = request_status::denial(&request).and_then(Denial::of).filter(|denial| denial.is_typo)
         && is_new
@@ -347,4 +353,10 @@ fn is_lost(request: &ClusterRequest) -> bool {
     let ready = request.status.as_ref().and_then(|status| conditions::find(&status.conditions, ConditionType::Ready));
     let reason = ready.and_then(|ready| RequestReadyReason::from_text(&ready.reason));
     matches!(reason, Some(RequestReadyReason::ClusterLost | RequestReadyReason::ClusterDeleting))
+}
+
+/// Returns why the request's Cluster cannot be created. Unlike a denial, that must not lead to a replacement.
+fn creation_failure(request: &ClusterRequest) -> Option<&str> {
+    let ready = conditions::find(&request.status.as_ref()?.conditions, ConditionType::Ready)?;
+    (ready.reason == RequestReadyReason::ClusterFailed.as_str()).then_some(&ready.message)
 }

@@ -15,6 +15,7 @@ use super::requested_moves::NOT_VIRTUAL;
 use super::upgrades::{UpgradeError, current_version, is_confirmed, requested_version};
 use super::versions::Version;
 use crate::conditions::build;
+use crate::providers::gardener::ShootReport;
 use crate::providers::node_pool::NodesSummary;
 use crate::write::ObjectKey;
 
@@ -85,7 +86,7 @@ fn version(index: &RequestIndex, request: &ClusterRequest, cluster: &Cluster) ->
         }
         Ok(target) => {
             let target = target.as_deref().unwrap_or_else(|| current_version(cluster));
-            not_applied(Reason::Upgrading, format!("upgrading from {running} to {target}"))
+            Some(upgrade(request, cluster, target))
         }
         Err(UpgradeError::Downgrade(current)) => {
             let message = format!("the cluster has version {current}; update spec.kubernetes.version");
@@ -93,6 +94,20 @@ fn version(index: &RequestIndex, request: &ClusterRequest, cluster: &Cluster) ->
         }
         Err(error) => not_applied(Reason::UpgradeRejected, format!("spec.kubernetes.version: {error}")),
     }
+}
+
+/// Reports an upgrade that the platform has accepted.
+fn upgrade(request: &ClusterRequest, cluster: &Cluster, target: &str) -> Report {
+    let running = running_version(cluster);
+    if let Some(cause) = ShootReport::find_rejection(cluster) {
+        let withdraw = format!("{} --version {running}", command("upgrade", request));
+        let message = format!("the Shoot cannot get {target}, because {cause}. To keep {running}, run `{withdraw}`");
+        return Report::new(false, Reason::UpgradeRejected, message);
+    }
+
+    let problem = ShootReport::of(cluster).and_then(|shoot| shoot.problem);
+    let problem = problem.map(|problem| format!(", but {problem}")).unwrap_or_default();
+    Report::new(false, Reason::Upgrading, format!("upgrading from {running} to {target}{problem}"))
 }
 
 fn sleep(index: &RequestIndex, request: &ClusterRequest, cluster: &Cluster) -> Option<Report> {

@@ -18,6 +18,7 @@ use crate::conditions::{DesiredCondition, find, is_true};
 use crate::fleet;
 use crate::metadata::whole_seconds;
 use crate::nodes::mounts;
+use crate::providers::gardener::{ShootFault, ShootReport};
 use crate::providers::is_starting;
 use crate::providers::node_pool::node_problem;
 use crate::write::{Kind, ObjectKey, apply_status, write_json, write_status};
@@ -229,14 +230,14 @@ fn readiness(cluster: &Cluster, bound: &ObjectKey) -> (bool, RequestReadyReason,
     } else if let Some(message) = fleet::waiting_message(cluster) {
         (false, RequestReadyReason::WaitingForRelease, format!("bound to {bound}, waiting for its release: {message}"))
     } else if is_true(cluster, ConditionType::ClusterHealthy) {
-        let message = match node_problem(cluster) {
-            Some(problem) => format!("the API server is ready, but the nodes are not: {problem}"),
-            None => match mounts::problem(cluster) {
-                Some(problem) => format!("the Cluster is ready, but cannot use its mounts: {problem}"),
-                None => "Cluster is ready".to_owned(),
-            },
+        (true, RequestReadyReason::ClusterReady, describe_ready(cluster))
+    } else if let Some(ShootFault { message, is_lasting }) = ShootFault::of(cluster) {
+        let (reason, state) = match (is_provisioned(cluster), is_lasting) {
+            (true, _) => (RequestReadyReason::ClusterUnhealthy, "is not healthy"),
+            (false, true) => (RequestReadyReason::ClusterFailed, "cannot be created"),
+            (false, false) => (RequestReadyReason::ClusterCreating, "is not ready yet"),
         };
-        (true, RequestReadyReason::ClusterReady, message)
+        (false, reason, format!("bound to {bound}, which {state}: {message}"))
     } else if is_provisioned(cluster) {
         let state = if is_starting(cluster) { "starting" } else { "not healthy" };
         (false, RequestReadyReason::ClusterUnhealthy, format!("bound to {bound}, which is {state}"))
@@ -244,7 +245,23 @@ fn readiness(cluster: &Cluster, bound: &ObjectKey) -> (bool, RequestReadyReason,
         (false, RequestReadyReason::ClusterUnhealthy, format!("bound to {bound}, which has failed: {cause}"))
     } else {
         let progress = copy_progress(cluster).unwrap_or("being created");
-        (false, RequestReadyReason::ClusterCreating, format!("bound to {bound}, {progress}"))
+        let shoot = ShootReport::of(cluster).map(|shoot| format!(" as Shoot {}", shoot.name)).unwrap_or_default();
+        (false, RequestReadyReason::ClusterCreating, format!("bound to {bound}, {progress}{shoot}"))
+    }
+}
+
+/// Returns the message for a Cluster whose API server works, with anything else that does not.
+fn describe_ready(cluster: &Cluster) -> String {
+    if let Some(problem) = node_problem(cluster) {
+        return format!("the API server is ready, but the nodes are not: {problem}");
+    }
+    if let Some(problem) = mounts::problem(cluster) {
+        return format!("the Cluster is ready, but cannot use its mounts: {problem}");
+    }
+    match ShootReport::of(cluster) {
+        Some(ShootReport { name, problem: Some(problem), .. }) => format!("Shoot {name} is ready, but {problem}"),
+        Some(ShootReport { name, .. }) => format!("Cluster is ready, as Shoot {name}"),
+        None => "Cluster is ready".to_owned(),
     }
 }
 

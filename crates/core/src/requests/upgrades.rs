@@ -10,6 +10,7 @@ use super::versions::Version;
 use super::virtual_clusters::has_trait;
 use crate::metadata::annotation;
 use crate::providers::PackageRef;
+use crate::providers::gardener::ShootReport;
 use crate::write::{Body, Kind, ObjectKey, Write, preconditions};
 
 /// The reason why a Cluster cannot get a version.
@@ -101,11 +102,12 @@ impl RequestIndex {
     }
 }
 
-/// Returns the version that a Cluster runs, or the newer one that it is getting.
+/// Returns the version that a Cluster runs, or the newer one that it is getting. A rejected one does not count.
 pub(super) fn current_version(cluster: &Cluster) -> &str {
     let desired = cluster.spec.kubernetes.version.as_deref().unwrap_or_default();
     let running = running_version(cluster);
-    if desired != running && Version::parse(desired) > Version::parse(running) { desired } else { running }
+    let is_newer = desired != running && Version::parse(desired) > Version::parse(running);
+    if is_newer && ShootReport::find_rejection(cluster).is_none() { desired } else { running }
 }
 
 pub(super) fn requested_version(request: &ClusterRequest) -> Option<&str> {
@@ -117,10 +119,21 @@ pub(super) fn is_confirmed(request: &ClusterRequest) -> bool {
     annotation(&request.metadata, UPGRADE_TO).is_some_and(|version| Some(version) == requested_version(request))
 }
 
-/// Returns the write that starts an upgrade.
+/// Returns the write that starts an upgrade, or withdraws one that the garden has rejected.
 pub(super) fn start(index: &RequestIndex, request: &ClusterRequest, cluster: &Cluster) -> Option<Write> {
     let requested = requested_version(request).filter(|_| is_confirmed(request))?;
-    let version = index.check_tenant_upgrade(cluster, requested).ok()??;
+    let version = match index.check_tenant_upgrade(cluster, requested).ok()? {
+        Some(target) => target,
+        // The tenant of a shared Cluster must not withdraw an operator's upgrade.
+        None if cluster.spec.dedicated == Some(true) && ShootReport::find_rejection(cluster).is_some() => {
+            running_version(cluster).to_owned()
+        }
+        None => return None,
+    };
+    if cluster.spec.kubernetes.version.as_ref() == Some(&version) {
+        return None;
+    }
+
     let patch = json!({"metadata": preconditions(&cluster.metadata), "spec": {"kubernetes": {"version": version}}});
     Some(Write::Patch { kind: Kind::Cluster, key: ObjectKey::of(&cluster.metadata), patch: Body::of(&patch) })
 }

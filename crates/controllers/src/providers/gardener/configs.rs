@@ -1,4 +1,4 @@
-//! The controller that reads the versions for each ProviderConfig from its garden.
+//! The controller that reads the versions for each ProviderConfig from its garden, and checks its template there.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,8 +16,9 @@ use kube::ResourceExt;
 
 use super::Gardener;
 use super::garden::{Address, Garden};
+use super::templates::Sample;
 
-/// Interval for the platform's own API, and after a failure.
+/// Interval for the platform's own API, and for a garden whose cloud profile cannot be read.
 const SHORT_PROBE_INTERVAL: Duration = Duration::from_secs(2);
 const REMOTE_PROBE_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -32,6 +33,8 @@ pub(super) struct Offer {
     /// Whether the cloud profile or its parent is being deleted, so that the garden rejects new Shoots.
     pub(super) is_terminating: bool,
     garden: Option<Arc<Garden>>,
+    /// The last samples that the garden has accepted. While they stay the same, the provider only reads.
+    accepted: Vec<Sample>,
 }
 
 pub(super) struct GardenerConfigController(pub(super) Arc<Gardener>);
@@ -57,7 +60,12 @@ impl Reconcile for GardenerConfigController {
             versions: self.published_versions(&config).unwrap_or_default(),
             ..Offer::default()
         });
-        offer.problem = self.probe(&config.spec, &mut offer).await.err();
+        let probed = self.probe(&config.spec, &mut offer).await;
+        let is_slow = probed.is_ok() && config.spec.garden_kubeconfig_ref.is_some();
+        offer.problem = match probed {
+            Ok(garden) => self.check_template(&config, &garden, &mut offer).await.err(),
+            Err(problem) => Some(problem),
+        };
         offer.runs_workers = self.runs_workers(&config.spec, &offer.versions);
         let old = offers.lock().ignore_poison().insert(key.name.clone(), offer.clone());
         if old.is_none_or(|old| {
@@ -65,8 +73,7 @@ impl Reconcile for GardenerConfigController {
         }) {
             cache.queues.providers.add(ObjectKey::cluster_wide(&config.spec.provider_ref));
         }
-        let is_remote = offer.problem.is_none() && config.spec.garden_kubeconfig_ref.is_some();
-        Ok(Next::After(if is_remote { REMOTE_PROBE_INTERVAL } else { SHORT_PROBE_INTERVAL }))
+        Ok(Next::After(if is_slow { REMOTE_PROBE_INTERVAL } else { SHORT_PROBE_INTERVAL }))
     }
 }
 
@@ -101,11 +108,33 @@ impl GardenerConfigController {
         workers(&template_spec(template)).iter().any(|worker| worker.minimum > Some(0)) && seeds.iter().any(can_run)
     }
 
-    async fn probe(&self, config: &GardenerConfigSpec, offer: &mut Offer) -> Result<(), String> {
-        let CloudProfileSource { label, path, pointer } = CloudProfileSource::of(&config.shoot_template)?;
+    async fn check_template(&self, config: &GardenerConfig, garden: &Garden, offer: &mut Offer) -> Result<(), String> {
+        let samples = self.0.render_samples(config, &offer.versions);
+        if samples == offer.accepted {
+            return Ok(());
+        }
+        for sample in &samples {
+            sample.check(garden).await?;
+        }
+        offer.accepted = samples;
+        Ok(())
+    }
+
+    /// Reads the versions, and returns the garden if it offers any.
+    async fn probe(&self, config: &GardenerConfigSpec, offer: &mut Offer) -> Result<Arc<Garden>, String> {
+        let CloudProfileSource { label, path, pointer, is_private } = CloudProfileSource::of(&config.shoot_template)?;
         let garden = self.0.gardens.connect(&Address::of(config)).await.map_err(|error| redacted_error(&error))??;
-        let profile = match offer.garden.insert(garden).read(&path).await {
+        offer.garden = Some(garden.clone());
+        let profile = match garden.read(&path).await {
             Ok(profile) => profile,
+            Err(_) if is_private && garden.lacks_private_profiles().await => {
+                offer.versions.clear();
+                return Err(format!(
+                    "spec.shootTemplate.spec.cloudProfile: Gardener has no kind PrivateCloudProfile; create a \
+                     NamespacedCloudProfile in namespace {} of the garden, and name that instead",
+                    garden.namespace
+                ));
+            }
             Err(error) if is_not_found(&error) => {
                 offer.versions.clear();
                 return Err(format!("the garden has no {label}; create it, or correct spec.shootTemplate"));
@@ -122,7 +151,7 @@ impl GardenerConfigController {
         }
         match offer.versions.is_empty() {
             true => Err(format!("{label} has no unexpired Kubernetes version; add one")),
-            false => Ok(()),
+            false => Ok(garden),
         }
     }
 }

@@ -4,14 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use allotment_api::catalog::DELETION_CONFIRMATION;
-use allotment_api::catalog::Shoot;
+use allotment_api::catalog::{API_VERSION, DELETION_CONFIRMATION, Shoot};
 use allotment_api::gardener::{GardenKubeconfigRef, GardenerConfigSpec};
 use allotment_api::names::CLUSTER_UID;
 use allotment_framework::{ObjectKey, Queue, Synced, Tasks, Writer, run_watch, with_timeout};
 use allotment_machinery::sync::IgnorePoison;
+use http::header::CONTENT_TYPE;
 use k8s_openapi::ByteString;
-use kube::api::{ApiResource, DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions};
+use kube::api::{
+    ApiResource, DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions, ValidationDirective,
+};
 use kube::core::PartialObjectMeta;
 use kube::runtime::watcher::Event;
 use kube::{Api, Client, ResourceExt};
@@ -104,6 +106,13 @@ impl Garden {
         with_timeout(self.shoots.clone().into_client().request(request)).await
     }
 
+    /// Returns whether the garden is known not to serve PrivateCloudProfiles. Only another Allotment does.
+    pub(super) async fn lacks_private_profiles(&self) -> bool {
+        let client = self.shoots.clone().into_client();
+        let served = with_timeout(client.list_api_group_resources(API_VERSION)).await;
+        served.is_ok_and(|list| list.resources.iter().all(|resource| resource.kind != "PrivateCloudProfile"))
+    }
+
     pub(super) async fn get(&self, name: &str) -> kube::Result<Option<DynamicObject>> {
         with_timeout(self.shoots.get_opt(name)).await
     }
@@ -113,9 +122,31 @@ impl Garden {
         Writer::new(FIELD_MANAGER).create(&self.shoots, &shoot).await
     }
 
-    pub(super) async fn patch(&self, shoot: &DynamicObject, mut patch: Value) -> kube::Result<DynamicObject> {
+    /// Asks whether the garden would create a Shoot, and whether it knows all fields if `validation` is strict.
+    pub(super) async fn check_create(&self, shoot: &Value, validation: ValidationDirective) -> kube::Result<()> {
+        let url = format!("{}?dryRun=All&fieldValidation={}", self.shoots.resource_url(), validation.as_str());
+        let request = http::Request::post(url).header(CONTENT_TYPE, "application/json");
+        let request = request.body(shoot.to_string().into_bytes()).map_err(kube::Error::HttpError)?;
+        with_timeout(self.shoots.clone().into_client().request_text(request)).await.map(drop)
+    }
+
+    /// Asks whether the garden would accept a patch.
+    pub(super) async fn check_patch(&self, shoot: &DynamicObject, patch: Value) -> kube::Result<()> {
+        self.send_patch(shoot, patch, PatchParams::default().dry_run()).await.map(drop)
+    }
+
+    pub(super) async fn patch(&self, shoot: &DynamicObject, patch: Value) -> kube::Result<DynamicObject> {
+        self.send_patch(shoot, patch, PatchParams::default()).await
+    }
+
+    async fn send_patch(
+        &self,
+        shoot: &DynamicObject,
+        mut patch: Value,
+        params: PatchParams,
+    ) -> kube::Result<DynamicObject> {
         patch["metadata"]["uid"] = json!(shoot.uid());
-        let params = PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
+        let params = PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..params };
         with_timeout(self.shoots.patch(&shoot.name_any(), &params, &Patch::Merge(patch))).await
     }
 

@@ -2,8 +2,11 @@
 
 mod configs;
 mod credentials;
+mod fault;
 mod garden;
 mod shoots;
+mod status;
+mod templates;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,9 +15,10 @@ use std::time::Duration;
 
 use allotment_api::gardener::{ClusterConfig, GardenerConfig, PACKAGE};
 use allotment_api::names::PLANES_NAMESPACE;
+use allotment_api::reasons::ClusterConditionReason as Reason;
 use allotment_api::requests::{Cluster, Profile};
 use allotment_api::traits::COMPUTE;
-use allotment_core::providers::gardener::profiles;
+use allotment_core::providers::gardener::{ShootReport, profiles};
 use allotment_framework::{Env, ObjectKey, WatchOptions};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
@@ -26,8 +30,9 @@ use serde_json::json;
 
 use self::configs::{GardenerConfigController, Offer};
 use self::credentials::CachedCredential;
+use self::fault::Fault;
 use self::garden::{Garden, Gardens};
-use self::shoots::{Fault, Located};
+use self::shoots::Located;
 use super::{AdminAccess, ClusterContext, Config, Health, Offers, Provider, ProviderError, RemoteClient, Removal};
 use crate::agent::{self, AgentCache};
 use crate::area::Registry;
@@ -37,6 +42,8 @@ use crate::requests::cache::RequestsCache;
 const FIELD_MANAGER: &str = "allot-gardener";
 /// Interval for reading a Shoot, in case its watch has missed a deletion.
 const RESYNC_INTERVAL: Duration = Duration::from_secs(300);
+/// Interval for a working Shoot whose garden does not respond.
+const OUTAGE_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The provider `builtin:gardener`.
 pub(super) struct Gardener {
@@ -204,15 +211,27 @@ impl Provider for Gardener {
 
     async fn ensure(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
         let cluster = self.cluster(context)?;
-        match self.ensure_shoot(context, &cluster).await {
-            Ok(health @ Health::Healthy { .. }) => {
-                self.cache.queues.provisioning.add_after(ObjectKey::of(&cluster.metadata), RESYNC_INTERVAL);
-                Ok(health)
+        let mut report = ShootReport { name: shoots::name(context), ..ShootReport::default() };
+        let mut resync = RESYNC_INTERVAL;
+        let health = match self.ensure_shoot(context, &cluster, &mut report).await {
+            Ok(health) => health,
+            Err(Fault::Retry(error)) => return Err(error),
+            // A Shoot outlasts an outage of its garden, and must go on granting and revoking access.
+            Err(Fault::Reported(Reason::Unreachable, message))
+                if let Some(health) = self.probe_health(context, &cluster).await =>
+            {
+                report.problem = Some(message);
+                resync = OUTAGE_INTERVAL;
+                health
             }
-            Ok(health) => Ok(health),
-            Err(Fault::Reported(reason, message)) => Ok(Health::Unhealthy { reason, message }),
-            Err(Fault::Retry(error)) => Err(error),
+            Err(Fault::Reported(reason, message)) => Health::Unhealthy { reason, message },
+        };
+
+        self.write_report(&cluster, &report).await?;
+        if matches!(health, Health::Healthy { .. }) {
+            self.cache.queues.provisioning.add_after(ObjectKey::of(&cluster.metadata), resync);
         }
+        Ok(health)
     }
 
     async fn observe(&self, context: &ClusterContext) -> Result<Health, ProviderError> {

@@ -13,25 +13,25 @@ use allotment_api::requests::Cluster;
 use allotment_core::agent::workers::{selected_source, selects_local_nodes};
 use allotment_core::providers::gardener::machines::template_spec;
 use allotment_core::providers::gardener::{
-    Placeholders, is_version_confirmed, keep_image_versions, quote_garden, render_shoot, shoot_health, shoot_removal,
-    without_workers,
+    Placeholders, RetryPlan, ShootReport, decide_retry, failed_operation, keep_image_versions, render_shoot,
+    shoot_removal, without_workers,
 };
-use allotment_core::providers::served_version;
 use allotment_core::requests::{LOCAL_NODES_DENIAL, SupportedVersions, Version, is_provisioned};
 use allotment_core::write::merge_diff;
-use allotment_framework::{ObjectKey, Writer, emit, is_conflict, new_event, redacted_error, with_timeout};
+use allotment_framework::{ObjectKey, Writer, emit, is_conflict, new_event, with_timeout};
 use allotment_machinery::sync::IgnorePoison;
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::DynamicObject;
+use kube::api::{DynamicObject, ValidationDirective};
 use kube::{Resource, ResourceExt};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::fault::{Fault, unusable};
 use super::garden::{Address, Garden};
 use super::{FIELD_MANAGER, Gardener};
 use crate::contract::records;
 use crate::instance::FenceError;
-use crate::providers::{ClusterContext, Health, Provider as _, ProviderError, Removal};
+use crate::providers::{ClusterContext, Health, ProviderError, Removal};
 
 /// Shoot annotation: the digest of the last update that reached the Shoot.
 const LAST_UPDATE: &str = "gardener.cluster.openmcp.cloud/last-update";
@@ -54,28 +54,6 @@ pub(super) struct Located {
     record: Record,
     pub(super) garden: Arc<Garden>,
     pub(super) shoot: Option<DynamicObject>,
-}
-
-/// The reason why an operation stopped.
-pub(super) enum Fault {
-    /// A problem to show in the Cluster's status.
-    Reported(Reason, String),
-    Retry(ProviderError),
-}
-
-impl From<kube::Error> for Fault {
-    fn from(error: kube::Error) -> Self {
-        Fault::Retry(error.into())
-    }
-}
-
-impl From<Fault> for ProviderError {
-    fn from(fault: Fault) -> Self {
-        match fault {
-            Fault::Reported(_, message) => ProviderError::Unreachable(message),
-            Fault::Retry(error) => error,
-        }
-    }
 }
 
 impl Gardener {
@@ -111,10 +89,7 @@ impl Gardener {
             Ok(Some(annotations)) => {
                 let patch =
                     json!({"metadata": {"resourceVersion": shoot.resource_version(), "annotations": annotations}});
-                garden.patch(&shoot, patch).await.map_err(|error| match is_conflict(&error) {
-                    true => error.into(),
-                    false => garden.fault(&error),
-                })
+                garden.patch(&shoot, patch).await.map_err(|error| garden.fault(&error))
             }
             Err(FenceError::NotHolder(cause)) => {
                 // With its cached credentials, this instance would remove the holder's identities.
@@ -125,24 +100,18 @@ impl Gardener {
         }
     }
 
-    pub(super) async fn ensure_shoot(&self, context: &ClusterContext, cluster: &Cluster) -> Result<Health, Fault> {
+    /// Creates or updates the Shoot, and returns its health. `report` gets the problems that leave the cluster usable.
+    pub(super) async fn ensure_shoot(
+        &self,
+        context: &ClusterContext,
+        cluster: &Cluster,
+        report: &mut ShootReport,
+    ) -> Result<Health, Fault> {
         let located = self.locate(context).await?;
         let shoot = match &located {
             Some(located @ Located { shoot: Some(shoot), .. }) => {
                 self.track(context, &located.garden, shoot);
-                match self.update(context, cluster, located, shoot).await {
-                    // A change that cannot be applied leaves the cluster usable.
-                    Err(Fault::Reported(reason, message)) if reason != Reason::Unreachable => {
-                        self.warn(cluster, reason, &message).await?;
-                    }
-                    result => result?,
-                }
-                // An upgrade that fails leaves the API server available, so the Cluster's health does not show it.
-                if is_provisioned(cluster)
-                    && let Some(message) = failed_operation(shoot)
-                {
-                    self.warn(cluster, Reason::Failed, &message).await?;
-                }
+                self.maintain(context, cluster, located, shoot, report).await?;
                 json!(shoot)
             }
             // A replacement would be empty, and would hide the loss from the Cluster's users.
@@ -155,20 +124,46 @@ impl Gardener {
         Ok(self.health(context, cluster, &shoot).await)
     }
 
-    /// Returns the Cluster's health. Its version changes only when the garden or the API server confirms another one.
-    pub(super) async fn health(&self, context: &ClusterContext, cluster: &Cluster, shoot: &Value) -> Health {
-        let previous = cluster.status.as_ref().and_then(|status| status.kubernetes.as_ref()?.version.clone());
-        match (shoot_health(shoot, is_provisioned(cluster)), previous) {
-            (Health::Healthy { version }, Some(previous)) if version != previous && !is_version_confirmed(shoot) => {
-                Health::Healthy { version: self.probe_version(context).await.unwrap_or(previous) }
-            }
-            (health, _) => health,
+    /// Brings an existing Shoot up to date, and reports what keeps it from that.
+    async fn maintain(
+        &self,
+        context: &ClusterContext,
+        cluster: &Cluster,
+        located: &Located,
+        shoot: &DynamicObject,
+        report: &mut ShootReport,
+    ) -> Result<(), Fault> {
+        let retried = self.retry(context, &located.garden, shoot).await;
+        let updated = self.update(context, cluster, located, shoot, report).await;
+        for fault in [retried, updated].into_iter().filter_map(Result::err) {
+            let (reason, message) = fault.into_rejection()?;
+            self.warn(cluster, reason, &message).await?;
+            report.problem.get_or_insert(message);
         }
+
+        // An upgrade that fails leaves the API server available, so the Cluster's health does not show it.
+        if is_provisioned(cluster)
+            && let Some(message) = failed_operation(&json!(shoot))
+        {
+            self.warn(cluster, Reason::Failed, &message).await?;
+            report.problem.get_or_insert(message);
+        }
+        Ok(())
     }
 
-    async fn probe_version(&self, context: &ClusterContext) -> Option<String> {
-        let client = self.admin_access(context).await.ok()?.client;
-        served_version(&with_timeout(client.apiserver_version()).await.ok()?.git_version)
+    /// Retries a failed Shoot when that is due. The platform's own garden never gives up.
+    async fn retry(&self, context: &ClusterContext, garden: &Garden, shoot: &DynamicObject) -> Result<(), Fault> {
+        if garden.is_own() {
+            return Ok(());
+        }
+        match decide_retry(&json!(shoot), self.env.now()) {
+            RetryPlan::Nothing => Ok(()),
+            RetryPlan::Wait(delay) => {
+                self.cache.queues.provisioning.add_after(ObjectKey::new(&context.namespace, &context.name), delay);
+                Ok(())
+            }
+            RetryPlan::Patch(patch) => garden.patch(shoot, patch).await.map(drop).map_err(|error| garden.fault(&error)),
+        }
     }
 
     pub(super) async fn remove_shoot(&self, context: &ClusterContext) -> Result<Removal, Fault> {
@@ -176,6 +171,7 @@ impl Gardener {
             return Ok(Removal::Gone);
         };
         if shoot.metadata.deletion_timestamp.is_some() {
+            self.retry(context, &garden, &shoot).await?;
             return Ok(shoot_removal(&json!(shoot)));
         }
         garden.delete(&shoot).await.map(|()| Removal::Going).map_err(|error| garden.fault(&error))
@@ -202,9 +198,16 @@ impl Gardener {
         if selects_local_nodes(&template_spec(&template)) && !self.cache.read().may_start_local_nodes(cluster) {
             return Err(unusable(format!("profile {}: {LOCAL_NODES_DENIAL}", context.profile)));
         }
-        let sent = self.render(context, cluster, &template, None)?;
+        let sent = self.render(context, cluster, &template, &self.version(context, None)?)?;
         let record = Record { garden: Address::of(&config.spec), template, sent, update: None };
         let garden = self.connect(&record.garden).await?;
+
+        // A record of a project that the provider cannot read would keep the Cluster from being deleted.
+        match garden.check_create(&record.sent, ValidationDirective::Ignore).await {
+            // A Shoot that has lost its record needs a new one.
+            Err(error) if !is_conflict(&error) => return Err(garden.fault(&error)),
+            Ok(()) | Err(_) => {}
+        }
         self.save(context, old, &record).await?;
         garden.create(&record.sent).await.map_err(|error| garden.fault(&error))
     }
@@ -215,12 +218,35 @@ impl Gardener {
         cluster: &Cluster,
         Located { secret, record, garden, .. }: &Located,
         shoot: &DynamicObject,
+        report: &mut ShootReport,
     ) -> Result<(), Fault> {
         let received = last_received(shoot, &record.sent, record.update.as_ref());
-        let version = received["spec"]["kubernetes"]["version"].as_str();
-        let desired = self.render(context, cluster, &record.template, version)?;
-        let Some(mut patch) = update_patch(received, &desired) else { return Ok(()) };
-        keep_image_versions(&mut patch, received, &shoot.data);
+        let current = received["spec"]["kubernetes"]["version"].as_str().unwrap_or_default();
+        let render = |version: &str| self.render(context, cluster, &record.template, version);
+
+        // A rejected upgrade must not hold back the other changes, so the garden checks it first.
+        let check_upgrade = async {
+            let version = self.version(context, Some(current))?;
+            if version != current
+                && let Some(patch) = update_patch(shoot, received, &render(&version)?)
+            {
+                garden.check_patch(shoot, patch).await.map_err(|error| garden.fault(&error))?;
+            }
+            Ok::<_, Fault>(version)
+        };
+        let version = match check_upgrade.await {
+            Ok(version) => version,
+            Err(fault) => {
+                let (reason, message) = fault.into_rejection()?;
+                self.warn(cluster, reason, &message).await?;
+                report.problem = Some(message);
+                report.rejected_version.clone_from(&cluster.spec.kubernetes.version);
+                current.to_owned()
+            }
+        };
+
+        let desired = render(&version)?;
+        let Some(patch) = update_patch(shoot, received, &desired) else { return Ok(()) };
         let record = Record { sent: received.clone(), update: Some(desired), ..record.clone() };
         self.save(context, Some(secret), &record).await?;
         garden.patch(shoot, patch).await.map(drop).map_err(|error| garden.fault(&error))
@@ -231,13 +257,12 @@ impl Gardener {
         context: &ClusterContext,
         cluster: &Cluster,
         template: &ShootTemplate,
-        current_version: Option<&str>,
+        version: &str,
     ) -> Result<Value, Fault> {
         let key = ObjectKey::of(&cluster.metadata);
         let config = self.cluster_config(cluster)?;
         let shoot = name(context);
-        let version = self.version(context, current_version)?;
-        let values = Placeholders { cluster: &key, cluster_uid: &context.uid, shoot: &shoot, version: &version };
+        let values = Placeholders { cluster: &key, cluster_uid: &context.uid, shoot: &shoot, version };
         let mut shoot = render_shoot(template, config.as_ref().map(|config| &config.spec), &values);
         // The provider writes with its own permissions, and the requester was checked only against the profile.
         let source = shoot["spec"]["seedSelector"]["matchLabels"][MACHINES_LABEL].as_str();
@@ -309,8 +334,9 @@ fn last_received<'a>(shoot: &DynamicObject, sent: &'a Value, update: Option<&'a 
 }
 
 /// Returns the patch from `received` to `desired`, which also marks the Shoot as having received it.
-fn update_patch(received: &Value, desired: &Value) -> Option<Value> {
+fn update_patch(shoot: &DynamicObject, received: &Value, desired: &Value) -> Option<Value> {
     let mut patch = merge_diff(received, desired)?;
+    keep_image_versions(&mut patch, received, &shoot.data);
     patch["metadata"]["annotations"][LAST_UPDATE] = json!(digest(desired));
     Some(patch)
 }
@@ -319,36 +345,7 @@ fn digest(shoot: &Value) -> String {
     allotment_pki::hex(&allotment_pki::sha256(shoot.to_string().as_bytes()))
 }
 
-impl Garden {
-    /// Describes a failed request to a Cluster's users. It quotes only rejections, which say what to change.
-    pub(super) fn fault(&self, error: &kube::Error) -> Fault {
-        match error {
-            kube::Error::Api(status) if matches!(status.code, 400 | 403 | 404 | 422) => {
-                unusable(format!("the garden rejected the request: {}", quote_garden(&status.message, &self.namespace)))
-            }
-            _ => Fault::Reported(
-                Reason::Unreachable,
-                format!("a request to the garden failed: {}", redacted_error(error)),
-            ),
-        }
-    }
-}
-
-/// Describes the Shoot's last operation if it failed. Gardener retries after `Error`, but not after `Failed`.
-fn failed_operation(shoot: &DynamicObject) -> Option<String> {
-    let operation = &shoot.data["status"]["lastOperation"];
-    matches!(operation["state"].as_str(), Some("Error" | "Failed")).then(|| {
-        let cause = operation["description"].as_str().unwrap_or("no description");
-        let cause = quote_garden(cause, &shoot.namespace().unwrap_or_default());
-        format!("the last operation of Shoot {} failed: {cause}", shoot.name_any())
-    })
-}
-
-fn unusable(message: String) -> Fault {
-    Fault::Reported(Reason::ConfigNotUsable, message)
-}
-
-fn name(context: &ClusterContext) -> String {
+pub(super) fn name(context: &ClusterContext) -> String {
     records::shoot_name_of(&context.uid)
 }
 
@@ -367,11 +364,12 @@ mod tests {
         let [sent, update] = ["testing", "production"].map(|it| json!({"metadata": {}, "spec": {"purpose": it}}));
         let revert = |shoot: &Value| {
             let shoot = serde_json::from_value(shoot.clone()).unwrap();
-            update_patch(last_received(&shoot, &sent, Some(&update)), &sent)
+            update_patch(&shoot, last_received(&shoot, &sent, Some(&update)), &sent)
         };
         let mut shoot = sent.clone();
         assert_eq!(revert(&shoot), None);
-        merge_apply(&mut shoot, &update_patch(&sent, &update).unwrap());
+        let stored = serde_json::from_value(shoot.clone()).unwrap();
+        merge_apply(&mut shoot, &update_patch(&stored, &sent, &update).unwrap());
         assert_eq!(revert(&shoot).unwrap()["spec"], sent["spec"]);
     }
 }

@@ -34,6 +34,21 @@ pub fn shoot_health(shoot: &Value, provisioned: bool) -> Health {
     }
 }
 
+/// Returns whether gardenlet has stopped reporting on a running Shoot, whose API server may still work.
+pub fn is_health_unknown(shoot: &Value) -> bool {
+    let is_running = shoot["status"]["hibernated"] != true && shoot["metadata"]["deletionTimestamp"].is_null();
+    is_running && condition(shoot, ConditionType::APIServerAvailable)["status"] == "Unknown"
+}
+
+/// Describes the Shoot's last operation if it has failed. Gardener retries after `Error`, but not after `Failed`.
+pub fn failed_operation(shoot: &Value) -> Option<String> {
+    let operation = &shoot["status"]["lastOperation"];
+    if !matches!(operation["state"].as_str(), Some("Error" | "Failed")) {
+        return None;
+    }
+    Some(format!("the last operation failed on {}", describe(shoot, operation["description"].as_str())))
+}
+
 /// Returns whether the Shoot certainly runs the version that [`shoot_health`] reports.
 ///
 /// Gardener's status has no version, so the spec counts once it has been reconciled. A change that waits for the

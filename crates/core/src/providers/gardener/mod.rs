@@ -5,8 +5,14 @@
 mod health;
 pub mod machines;
 mod profiles;
+mod report;
+mod retries;
 mod template;
 
-pub use health::{is_version_confirmed, quote_garden, shoot_health, shoot_removal};
+pub use health::{
+    failed_operation, is_health_unknown, is_version_confirmed, quote_garden, shoot_health, shoot_removal,
+};
 pub use profiles::{CloudProfileSource, WORKERLESS_SUFFIX, offered_versions, profiles};
+pub use report::{ShootFault, ShootReport};
+pub use retries::{RetryPlan, decide_retry};
 pub use template::{Placeholders, keep_image_versions, render_shoot, shoot_name, without_workers};

@@ -29,6 +29,8 @@ pub struct CloudProfileSource {
     pub path: String,
     /// The JSON pointer to its effective spec.
     pub pointer: &'static str,
+    /// Whether it is a PrivateCloudProfile, which Gardener lacks.
+    pub is_private: bool,
 }
 
 impl CloudProfileSource {
@@ -56,7 +58,12 @@ impl CloudProfileSource {
             }
         };
         let path = format!("/apis/{API_VERSION}/{scope}{}s/{name}", kind.to_lowercase());
-        Ok(CloudProfileSource { label: format!("{kind} {name}"), path, pointer })
+        Ok(CloudProfileSource {
+            label: format!("{kind} {name}"),
+            path,
+            pointer,
+            is_private: kind == "PrivateCloudProfile",
+        })
     }
 }
 

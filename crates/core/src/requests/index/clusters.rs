@@ -15,6 +15,7 @@ use crate::conditions::find;
 use crate::fleet;
 use crate::metadata::annotation;
 use crate::nodes::mounts;
+use crate::providers::gardener::{ShootFault, ShootReport};
 use crate::providers::node_pool::{node_problem, node_version};
 use crate::requests::cluster::stores_landscape;
 use crate::requests::copies::{copy_failure, copy_progress};
@@ -340,6 +341,8 @@ fn equal_except_tenants(old: &Cluster, new: &Cluster) -> bool {
         && node_problem(old) == node_problem(new)
         && mounts::problem(old) == mounts::problem(new)
         && node_version(old) == node_version(new)
+        && ShootReport::of(old) == ShootReport::of(new)
+        && ShootFault::of(old) == ShootFault::of(new)
         && copy_failure(old) == copy_failure(new)
         && copy_progress(old) == copy_progress(new)
 }
