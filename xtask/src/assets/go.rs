@@ -105,6 +105,16 @@ const CLUSTER_API: Module = Module {
     ],
 };
 
+pub(crate) const GARDENER: Module = Module {
+    dir: "gardener",
+    versioned: "github.com/gardener/gardener",
+    programs: &[
+        ("gardener/apiserver", "github.com/gardener/gardener/cmd/gardener-apiserver"),
+        ("gardener/scheduler", "github.com/gardener/gardener/cmd/gardener-scheduler"),
+        ("gardener/controller-manager", "github.com/gardener/gardener/cmd/gardener-controller-manager"),
+    ],
+};
+
 const CONFORMANCE: Module = Module {
     dir: "conformance",
     versioned: "k8s.io/kubernetes",

@@ -77,6 +77,7 @@ fn seems_installed(requirement: Requirement) -> bool {
         Requirement::PackagedKubernetes => has("packaged-kubernetes"),
         Requirement::Go => system::has_go(),
         Requirement::Kubernetes => has("kubernetes/konnectivity.sources") || is_set("ALLOTMENT_KUBERNETES"),
+        Requirement::Gardener => has("kubernetes/gardener.sources"),
         Requirement::Root => true,
         Requirement::Kubelet => has("node/passt/packages"),
         // The forecast covers only a regular run.
@@ -94,6 +95,7 @@ fn installation(requirement: Requirement) -> Cost {
     let (core_minutes, gigabytes) = match requirement {
         Requirement::Kubernetes => (10.0, 4.0),
         Requirement::Kubelet => (6.0, 3.0),
+        Requirement::Gardener => (2.0, 1.0),
         Requirement::Clients | Requirement::PackagedKubernetes => (1.0, 1.0),
         Requirement::Browser | Requirement::Go | Requirement::Nodejs => (0.5, 0.4),
         _ => (0.2, 0.1),

@@ -41,6 +41,7 @@ mod files;
 mod fleets;
 mod flux;
 mod garden;
+mod gardener;
 mod gardener_manifests;
 mod harness;
 mod high_availability;

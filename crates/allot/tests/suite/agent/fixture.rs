@@ -69,13 +69,13 @@ impl Garden {
     }
 }
 
-pub(super) fn example(name: &str) -> Vec<Value> {
+pub(crate) fn example(name: &str) -> Vec<Value> {
     let path = format!("{}/../../examples/gardener/{name}.yaml", env!("CARGO_MANIFEST_DIR"));
     let documents = yaml::parse_stream(&std::fs::read_to_string(path).expect("an example")).expect("YAML");
     documents.iter().map(|document| serde_json::from_slice(&document.value.to_vec()).expect("JSON")).collect()
 }
 
-pub(super) async fn apply(client: &Client, object: Value) {
+pub(crate) async fn apply(client: &Client, object: Value) {
     let object: DynamicObject = serde_json::from_value(object).expect("an object");
     let kind = GroupVersionKind::try_from(object.types.clone().expect("a kind")).expect("a valid kind");
     let api: Api<DynamicObject> = match object.namespace() {
@@ -97,7 +97,7 @@ pub(crate) fn secret_text(secret: &Secret, key: &str) -> String {
 }
 
 /// Returns a field of a status condition, or an empty string.
-pub(super) fn condition(object: &impl Serialize, kind: &str, field: &str) -> String {
+pub(crate) fn condition(object: &impl Serialize, kind: &str, field: &str) -> String {
     let object = json!(object);
     let found = object["status"]["conditions"].as_array().into_iter().flatten().find(|it| it["type"] == kind);
     found.and_then(|condition| condition[field].as_str()).unwrap_or_default().to_owned()
