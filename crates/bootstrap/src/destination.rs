@@ -8,7 +8,7 @@ use allotment_client::calls::errors;
 use allotment_client::connection::{ClusterClient, Target};
 use allotment_controllers::providers::{AdminAccess, Endpoint};
 use allotment_framework::client::{ClientConfig, Kubeconfig as LoadedKubeconfig};
-use allotment_framework::{Acquired, LeaderElector, LeaseTiming, Term};
+use allotment_framework::{Acquired, LeaderElector, LeaseTiming, Term, is_not_found};
 use allotment_landscape::{DestinationInstaller, LEASE, LandscapeError};
 use allotment_server::bootstrap::{Record, State};
 use allotment_server::env::system_env;
@@ -217,7 +217,7 @@ impl Destination {
     async fn deployment(&self) -> Result<Option<Deployment>> {
         let deployment = match self.deployments().get(CONTROLLERS).await {
             // A workerless Shoot does not serve the kind, and its response is no Status.
-            Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
+            Err(error) if is_not_found(&error) => Ok(None),
             found => found.map(Some),
         };
         deployment.with_context(|| format!("cannot read Deployment {SYSTEM_NAMESPACE}/{CONTROLLERS}"))
