@@ -95,7 +95,7 @@ fn installation(requirement: Requirement) -> Cost {
     let (core_minutes, gigabytes) = match requirement {
         Requirement::Kubernetes => (10.0, 4.0),
         Requirement::Kubelet => (6.0, 3.0),
-        Requirement::Gardener => (2.0, 1.0),
+        Requirement::Gardener => (5.0, 1.0),
         Requirement::Clients | Requirement::PackagedKubernetes => (1.0, 1.0),
         Requirement::Browser | Requirement::Go | Requirement::Nodejs => (0.5, 0.4),
         _ => (0.2, 0.1),
