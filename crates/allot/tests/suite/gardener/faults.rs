@@ -1,4 +1,4 @@
-//! What a requester and an administrator learn when the garden says no, or is down.
+//! Tests the status and the messages when Gardener rejects a request, fails an operation or is unavailable.
 
 use allotment_api::requests::{Cluster, ClusterRequest};
 use kube::api::{Patch, PatchParams};
