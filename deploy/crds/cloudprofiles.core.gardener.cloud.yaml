@@ -76,7 +76,7 @@ spec:
                       description: A Kubernetes version.
                       properties:
                         classification:
-                          description: 'Lifecycle stage: `preview`, `supported` or `deprecated`.'
+                          description: 'Lifecycle stage: `unavailable`, `preview`, `supported`, `deprecated` or `expired`.'
                           maxLength: 253
                           nullable: true
                           type: string
@@ -193,7 +193,7 @@ spec:
                             nullable: true
                             type: array
                           classification:
-                            description: 'Lifecycle stage: `preview`, `supported` or `deprecated`.'
+                            description: 'Lifecycle stage: `unavailable`, `preview`, `supported`, `deprecated` or `expired`.'
                             maxLength: 253
                             nullable: true
                             type: string
@@ -300,13 +300,11 @@ spec:
                     cpu:
                       description: Number of CPUs.
                       maxLength: 64
-                      nullable: true
-                      x-kubernetes-int-or-string: true
+                      x-kubernetes-preserve-unknown-fields: true
                     gpu:
                       description: Number of GPUs. Defaults to 0.
                       maxLength: 64
-                      nullable: true
-                      x-kubernetes-int-or-string: true
+                      x-kubernetes-preserve-unknown-fields: true
                     memory:
                       description: Amount of memory, such as `8Gi`.
                       maxLength: 64
@@ -357,7 +355,7 @@ spec:
                   description: A region.
                   properties:
                     accessRestrictions:
-                      description: Access restrictions that apply in the region.
+                      description: The access restrictions that Shoots in the region can require.
                       items:
                         description: An access restriction of a region.
                         properties:

@@ -46,7 +46,7 @@ spec:
                       description: A Kubernetes version.
                       properties:
                         classification:
-                          description: 'Lifecycle stage: `preview`, `supported` or `deprecated`.'
+                          description: 'Lifecycle stage: `unavailable`, `preview`, `supported`, `deprecated` or `expired`.'
                           maxLength: 253
                           nullable: true
                           type: string
@@ -141,7 +141,7 @@ spec:
                             nullable: true
                             type: array
                           classification:
-                            description: 'Lifecycle stage: `preview`, `supported` or `deprecated`.'
+                            description: 'Lifecycle stage: `unavailable`, `preview`, `supported`, `deprecated` or `expired`.'
                             maxLength: 253
                             nullable: true
                             type: string
@@ -247,13 +247,11 @@ spec:
                     cpu:
                       description: Number of CPUs.
                       maxLength: 64
-                      nullable: true
-                      x-kubernetes-int-or-string: true
+                      x-kubernetes-preserve-unknown-fields: true
                     gpu:
                       description: Number of GPUs. Defaults to 0.
                       maxLength: 64
-                      nullable: true
-                      x-kubernetes-int-or-string: true
+                      x-kubernetes-preserve-unknown-fields: true
                     memory:
                       description: Amount of memory, such as `8Gi`.
                       maxLength: 64
@@ -317,7 +315,7 @@ spec:
                   description: A region.
                   properties:
                     accessRestrictions:
-                      description: Access restrictions that apply in the region.
+                      description: The access restrictions that Shoots in the region can require.
                       items:
                         description: An access restriction of a region.
                         properties:

@@ -35,7 +35,7 @@ spec:
             description: Desired state of the Shoot.
             properties:
               accessRestrictions:
-                description: The access restrictions that the Seed must support.
+                description: The access restrictions that the region and the Seed must support.
                 items:
                   description: An access restriction of a region.
                   properties:
@@ -239,17 +239,17 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               purpose:
-                description: The use of the cluster. With `testing`, the control plane may run in any region.
+                description: '`evaluation`, `testing`, `development` or `production`. With `testing`, the control plane may run in any region.'
                 maxLength: 253
                 nullable: true
                 type: string
               region:
-                description: Name of a region in the profile.
+                description: Name of a region in the profile. Required and immutable.
                 maxLength: 253
                 nullable: true
                 type: string
               schedulerName:
-                description: The scheduler that places the Shoot. Defaults to `default-scheduler`, the built-in one.
+                description: The scheduler that places the Shoot. Defaults to `default-scheduler`, the built-in one. Immutable.
                 maxLength: 253
                 nullable: true
                 type: string

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use allotment_api::catalog::{CloudProfileReference, FINALIZER, REMOVED_VERSIONS};
-use allotment_core::catalog::{PrivateKind, VersionKey};
+use allotment_api::catalog::{FINALIZER, REMOVED_VERSIONS};
+use allotment_core::catalog::{PrivateKind, ReferenceFields, VersionKey};
 use allotment_machinery::apply::{Managers, disown_absent, set_managers};
 use allotment_machinery::json::{Map, Value};
 
@@ -26,7 +26,7 @@ pub struct Changes {
     /// Whether an image that loses all its versions stays if it sets `updateStrategy`.
     keeps_strategies: bool,
     /// New values of `spec.cloudProfile` and `spec.cloudProfileName`.
-    pub(super) reference: Option<(CloudProfileReference, Option<String>)>,
+    pub(super) reference: Option<ReferenceFields>,
     pub(super) maintenance: MaintenanceChanges,
     /// New value of `metadata.managedFields`.
     pub(super) managers: Option<Managers>,
@@ -138,11 +138,13 @@ impl Changes {
     }
 
     fn set_reference(&self, spec: &mut Map) {
-        let Some((reference, legacy)) = &self.reference else { return };
-        if spec.get("cloudProfile").is_some_and(Value::is_null) {
+        let Some(ReferenceFields { cloud_profile, legacy }) = &self.reference else { return };
+        if cloud_profile.is_none() {
             spec.remove("cloudProfile");
         }
-        if let Some(field) = spec.object_mut("cloudProfile") {
+        if let Some(reference) = cloud_profile
+            && let Some(field) = spec.object_mut("cloudProfile")
+        {
             field.insert("name", reference.name.as_str());
             if let Some(kind) = &reference.kind {
                 field.insert("kind", kind.as_str());

@@ -1,10 +1,10 @@
 //! Links the field managers of a Shoot's `cloudProfile` and `cloudProfileName`.
 //!
-//! The API server detects apply conflicts before admission synchronizes the two fields. A manager of one field therefore
-//! also gets the part of the other that a switch must write: `cloudProfile.kind` on a CloudProfile, and the absent
-//! `cloudProfileName` on a private profile. Each apply resets the applier's fields, so each write restores the link.
+//! The API server detects apply conflicts before admission removes one of the fields. A manager of one field therefore
+//! also gets the part of the other that a switch must write, even if that is absent: `cloudProfile.kind` on a CloudProfile,
+//! and `cloudProfileName` on a private profile. Each apply resets the applier's fields, so each write restores the link.
 
-use allotment_api::catalog::CloudProfileReference;
+use allotment_core::catalog::ReferenceFields;
 use allotment_machinery::apply::{FieldSet, Managers};
 use allotment_machinery::json::Value;
 
@@ -14,18 +14,18 @@ const LEGACY: &str = "spec.cloudProfileName";
 
 /// Returns a Shoot's new field managers, or `None` if they are correct or undecodable. `reference` holds the values that
 /// admission is about to set.
-pub(super) fn desired_managers(
-    shoot: &Value,
-    reference: Option<&(CloudProfileReference, Option<String>)>,
-) -> Option<Managers> {
+pub(super) fn desired_managers(shoot: &Value, reference: Option<&ReferenceFields>) -> Option<Managers> {
     let sent = |path: &str| path.split('.').try_fold(shoot, |value, name| value.get(name)).and_then(Value::as_str);
     let (kind, name, legacy) = match reference {
-        Some((reference, legacy)) => (reference.kind.as_deref(), Some(reference.name.as_str()), legacy.as_deref()),
+        Some(ReferenceFields { cloud_profile: Some(reference), legacy }) => {
+            (reference.kind.as_deref(), Some(reference.name.as_str()), legacy.as_deref())
+        }
+        Some(ReferenceFields { cloud_profile: None, legacy }) => (None, None, legacy.as_deref()),
         None => (sent(KIND), sent(NAME), sent(LEGACY)),
     };
     let entries = shoot.at(&["metadata", "managedFields"])?;
     let owns_legacy = |entry: &Value| entry.at(&["fieldsV1", "f:spec", "f:cloudProfileName"]).is_some();
-    let (source, linked) = match kind? {
+    let (source, linked) = match kind.unwrap_or("CloudProfile") {
         "PrivateCloudProfile" | "NamespacedCloudProfile" => {
             (FieldSet::from_dotted_paths([KIND, NAME]), FieldSet::from_dotted_paths([LEGACY]))
         }

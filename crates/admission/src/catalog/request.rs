@@ -5,7 +5,7 @@ use allotment_api::catalog::{
 };
 use allotment_api::names::CLUSTER_UID;
 use allotment_api::placement::BINDING_SUBRESOURCE;
-use allotment_core::catalog::{FieldVerb, reference, reference_fields, removed_versions};
+use allotment_core::catalog::{FieldVerb, ReferenceFields, reference, removed_versions};
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::Value;
 
@@ -228,10 +228,9 @@ impl<'a> ParsedRequest<'a> {
         }
         if let Subject::Shoot(Ok(specs)) = &self.subject {
             // Validation reports an invalid reference later.
-            let desired = reference(&specs.new, specs.old.as_ref()).ok().map(|desired| reference_fields(&desired));
-            changes.reference = desired.filter(|(reference, legacy)| {
-                specs.new.cloud_profile.as_ref() != Some(reference) || specs.new.cloud_profile_name != *legacy
-            });
+            let old = specs.old.as_ref();
+            let desired = reference(&specs.new, old).ok().map(|it| ReferenceFields::desired(&it, &specs.new, old));
+            changes.reference = desired.filter(|desired| *desired != ReferenceFields::of(&specs.new));
         }
         changes
     }

@@ -2,6 +2,7 @@
 //!
 //! A rule stops with [`Halt::Needs`] at the first object that it lacks. The caller looks it up and runs the rule again.
 
+mod fixed_fields;
 pub mod ignored;
 mod lookups;
 pub mod machines;

@@ -12,7 +12,7 @@ use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::Value;
 use allotment_machinery::names;
 
-use super::{Halt, Lookup, LookupResults, check_namespace, deny_if_any, invalid};
+use super::{Halt, Lookup, LookupResults, check_namespace, deny_if_any, fixed_fields, invalid};
 use crate::change::decode;
 use crate::{Denial, Operation, Write};
 
@@ -97,6 +97,7 @@ pub fn validate(write: &Write<'_>, route: MigrationRoute, results: &LookupResult
 
 fn check_fields(write: &Write<'_>, new: &ShootSpec, old: &ShootSpec, results: &LookupResults) -> Result<(), Halt> {
     let mut errors = check_tolerations(&new.tolerations, &old.tolerations, results)?;
+    errors.extend(fixed_fields::check(write, new, old));
     let name = write.object.text("metadata.name");
     if write.operation == Operation::Create && name.len() > MAX_NAME_LENGTH {
         errors.push(FieldError::too_long(&Path::new("metadata").child("name"), MAX_NAME_LENGTH));

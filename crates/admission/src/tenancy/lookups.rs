@@ -174,8 +174,8 @@ impl<'a> Review<'a> {
 
     /// Returns the team whose namespace this is. The namespace's label or name only says which object to read.
     pub(super) fn owner_of(&self, namespace: &str) -> Result<Option<Team<'a>>, Stop> {
-        let split = |kind: TeamKind| Some((kind, namespace.strip_prefix(kind.namespace_prefix())?));
-        let Some((kind, suffix)) = TeamKind::ALL.into_iter().find_map(split) else { return Ok(None) };
+        let Some(kind) = TeamKind::ALL.into_iter().find(|kind| kind.can_have(namespace)) else { return Ok(None) };
+        let suffix = namespace.strip_prefix(kind.namespace_prefix()).unwrap_or(namespace);
         let label = self.namespace(namespace)?.and_then(|it| it.metadata.labels.as_ref()?.get(kind.name_label()));
         Ok(self.team(kind.named(label.map_or(suffix, String::as_str)))?.filter(|team| team.namespace == namespace))
     }

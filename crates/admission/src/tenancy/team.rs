@@ -1,6 +1,7 @@
 //! The rules that Projects and ProjectGroups share: names, namespaces, owners and members.
 
 use allotment_api::names::ADMISSION_SIGNATURE;
+use allotment_api::placement::GARDEN_NAMESPACE;
 use allotment_api::tenancy::{Role, Subject, names};
 use allotment_core::metadata::{annotation, has_finalizer};
 use allotment_core::tenancy::{Team, TeamKind};
@@ -183,7 +184,7 @@ fn name_errors(new: &Team<'_>, old: Option<&Team<'_>>) -> Vec<FieldError> {
         Some(old) if old.namespace != new.namespace => invalid("field is immutable"),
         Some(_) => Vec::new(),
         None if new.key.name.len() > max_length => vec![FieldError::too_long(&name, max_length)],
-        None if !new.namespace.starts_with(prefix) => invalid(&format!("must start with {prefix}")),
+        None if !new.key.kind.can_have(&new.namespace) => invalid(&format!("must start with {prefix}")),
         None => [label_errors(&name, &new.key.name), label_errors(&namespace, &new.namespace)].concat(),
     }
 }
@@ -239,6 +240,13 @@ fn subject_errors(path: &Path, subject: &Subject, old: Option<&Team<'_>>) -> Vec
 /// Checks that a new object takes no namespace from anyone.
 fn check_namespace(review: &Review<'_>, new: &Team<'_>, warnings: &mut Vec<String>) -> Result<(), Stop> {
     let name = &new.namespace;
+    let update =
+        Permission { verb: "update", group: "", resource: "namespaces", namespace: name.clone(), name: name.clone() };
+    // The members could change the scheduler's configuration, and read the Secrets of Seeds.
+    if name == GARDEN_NAMESPACE && !review.is_allowed(update.clone())? {
+        return forbid(format!("only an administrator may use namespace {name}; choose another spec.namespace"));
+    }
+
     match review.owner_of(name)? {
         // The API server reports that the object exists.
         Some(owner) if owner.key == new.key => return Ok(()),
@@ -252,8 +260,6 @@ fn check_namespace(review: &Review<'_>, new: &Team<'_>, warnings: &mut Vec<Strin
         return require_mutated(!is_adopter(new), names::ADOPTED_NAMESPACE);
     };
     // Labels do not prove ownership, because any user can create a group with the name that they contain.
-    let update =
-        Permission { verb: "update", group: "", resource: "namespaces", namespace: name.clone(), name: name.clone() };
     if !review.is_allowed(update)? {
         return forbid(format!(
             "namespace {name} already exists, and adopting it requires permission to update it; choose another \

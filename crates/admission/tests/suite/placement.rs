@@ -107,6 +107,24 @@ fn bound_shoot_cannot_add_a_requirement_that_its_seed_lacks() {
 }
 
 #[test]
+fn region_and_scheduler_are_fixed_and_the_purpose_is_known() {
+    let shoot = |spec: Value| if spec.is_null() { spec } else { json!({"metadata": {}, "spec": spec}) };
+    for (old, new, expected) in [
+        (Value::Null, json!({"purpose": "testing"}), Some("spec.region: Required value")),
+        (Value::Null, json!({"region": "eu", "purpose": "fun"}), Some("spec.purpose: Unsupported value")),
+        (Value::Null, json!({"region": "eu", "purpose": "infrastructure"}), Some("spec.purpose: Unsupported value")),
+        (json!({"region": "eu"}), json!({"region": "us"}), Some("field is immutable: keep \"eu\"")),
+        (json!({"schedulerName": "own"}), json!({}), Some("spec.schedulerName")),
+        (json!({}), json!({"schedulerName": "default-scheduler"}), None),
+        (json!({"purpose": "fun"}), json!({"purpose": "fun", "region": "eu"}), None),
+    ] {
+        let error = update_shoot(&shoot(old), &shoot(new.clone())).err();
+        assert_eq!(error.is_some(), expected.is_some(), "{new}: {error:?}");
+        assert!(error.unwrap_or_default().contains(expected.unwrap_or_default()), "{new}");
+    }
+}
+
+#[test]
 fn warns_once_about_near_misses_of_known_fields() {
     for (kind, spec, expected) in [
         ("Seed", json!({"taint": []}), Some("spec.taint: unknown field, which has no effect; use taints")),

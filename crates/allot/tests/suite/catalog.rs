@@ -260,8 +260,9 @@ fn lint_agrees_with_the_api_server() {
         assert!(stdout.starts_with(expect.as_deref().unwrap_or_default()), "{to:.80}: {stdout}");
         assert_eq!(stdout.lines().count(), usize::from(expect.is_some()), "{to:.80}: {stdout}");
     };
-    let number = "spec.machineTypes[0].cpu: Invalid value: \"number\": spec.machineTypes[0].cpu in body must be of type integer,string";
-    check("cpu: '4'", "cpu: 1.5", Some(number));
+    let number = "spec.machineTypes[0].memory: Invalid value: \"number\": spec.machineTypes[0].memory in body must be of type integer,string";
+    check("memory: 8Gi", "memory: 1.5", Some(number));
+    check("cpu: '4'", "cpu: 1.5", None);
     check("cpu: '4'", "cpu: 4.0", None);
     check("  type: aws", "  limits: {maxNodesTotal: 5.0}\n  type: aws", None);
     check("  type: aws", "  limits: {maxNodesTotal: 5.5}\n  type: aws", Some("spec.limits: "));

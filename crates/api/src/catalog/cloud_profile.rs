@@ -129,7 +129,7 @@ pub struct KubernetesVersion {
     /// Time (RFC 3339) from which Shoots cannot start using this version. If unset, the version does not expire.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expiration_date: Option<Date>,
-    /// Lifecycle stage: `preview`, `supported` or `deprecated`.
+    /// Lifecycle stage: `unavailable`, `preview`, `supported`, `deprecated` or `expired`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub classification: Option<String>,
@@ -175,7 +175,7 @@ pub struct ImageVersion {
     /// Time (RFC 3339) from which Shoots cannot start using this version. If unset, the version does not expire.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expiration_date: Option<Date>,
-    /// Lifecycle stage: `preview`, `supported` or `deprecated`.
+    /// Lifecycle stage: `unavailable`, `preview`, `supported`, `deprecated` or `expired`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub classification: Option<String>,
@@ -233,9 +233,11 @@ pub struct MachineType {
     pub name: String,
     /// Number of CPUs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schemas::fraction")]
     pub cpu: Option<Amount>,
     /// Number of GPUs. Defaults to 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schemas::fraction")]
     pub gpu: Option<Amount>,
     /// Amount of memory, such as `8Gi`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -321,7 +323,7 @@ pub struct Region {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schemas::labels")]
     pub labels: Option<BTreeMap<String, String>>,
-    /// Access restrictions that apply in the region.
+    /// The access restrictions that Shoots in the region can require.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::MAX_ITEMS))]
     pub access_restrictions: Option<Vec<AccessRestriction>>,

@@ -56,11 +56,14 @@ impl<'a> Lifecycle<'a> {
         self.stages
     }
 
-    /// Returns `expirationDate` or the start of the stage `expired`.
+    /// Returns `expirationDate` or the start of the stage `expired`. The classification `expired` has always applied.
     ///
     /// Expired versions are removed, so the invalid stages of a stored version have no effect: `expirationDate` takes
     /// precedence, and only the first stage can omit `startTime`.
     pub fn expires(self) -> Option<&'a Date> {
+        if self.classification == Some(LifecycleStage::EXPIRED) {
+            return Some(&ALWAYS);
+        }
         self.expiration_date.or_else(|| {
             let index = self.stages.iter().position(|stage| stage.classification == LifecycleStage::EXPIRED)?;
             let stage = self.stages.get(index)?;
@@ -121,6 +124,7 @@ impl KubernetesVersion {
     /// Returns a copy that expires at `date`.
     pub fn expiring_at(&self, date: &Date) -> Self {
         let mut copy = self.clone();
+        copy.classification.take_if(|stage| stage == LifecycleStage::EXPIRED);
         set_expiration(&mut copy.expiration_date, &mut copy.lifecycle, date);
         copy
     }
@@ -137,6 +141,7 @@ impl ImageVersion {
     /// Returns a copy that expires at `date`.
     pub fn expiring_at(&self, date: &Date) -> Self {
         let mut copy = self.clone();
+        copy.classification.take_if(|stage| stage == LifecycleStage::EXPIRED);
         set_expiration(&mut copy.expiration_date, &mut copy.lifecycle, date);
         copy
     }

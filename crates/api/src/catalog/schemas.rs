@@ -79,6 +79,11 @@ fn with_versions(mut schema: Schema, versions: Schema) -> Schema {
     schema
 }
 
+/// Returns the schema of a quantity that can be a number such as 0.5. A CRD has no type for a string or any number.
+pub(super) fn fraction(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({"x-kubernetes-preserve-unknown-fields": true, "maxLength": limits::MAX_VALUE_LENGTH})
+}
+
 /// Returns the schema of a size-limited label map.
 pub(super) fn labels(_: &mut SchemaGenerator) -> Schema {
     json_schema!({

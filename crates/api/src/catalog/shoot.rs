@@ -36,7 +36,7 @@ pub struct ShootSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub cloud_profile_name: Option<String>,
-    /// Name of a region in the profile.
+    /// Name of a region in the profile. Required and immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub region: Option<String>,
@@ -47,7 +47,7 @@ pub struct ShootSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub provider: Option<ShootProvider>,
     // Earlier releases stored the following fields without a schema, so a malformed value counts as unset.
-    /// The use of the cluster. With `testing`, the control plane may run in any region.
+    /// `evaluation`, `testing`, `development` or `production`. With `testing`, the control plane may run in any region.
     #[serde(default, deserialize_with = "lenient", skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub purpose: Option<String>,
@@ -62,14 +62,14 @@ pub struct ShootSpec {
     #[serde(default, deserialize_with = "lenient", skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = limits::MAX_ITEMS))]
     pub tolerations: Vec<Toleration>,
-    /// The access restrictions that the Seed must support.
+    /// The access restrictions that the region and the Seed must support.
     #[serde(default, deserialize_with = "lenient", skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = limits::MAX_ITEMS))]
     pub access_restrictions: Vec<AccessRestriction>,
     /// Settings of the control plane.
     #[serde(default, deserialize_with = "lenient", skip_serializing_if = "Option::is_none")]
     pub control_plane: Option<ShootControlPlane>,
-    /// The scheduler that places the Shoot. Defaults to `default-scheduler`, the built-in one.
+    /// The scheduler that places the Shoot. Defaults to `default-scheduler`, the built-in one. Immutable.
     #[serde(default, deserialize_with = "lenient", skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::MAX_NAME_LENGTH))]
     pub scheduler_name: Option<String>,

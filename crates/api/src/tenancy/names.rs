@@ -71,6 +71,11 @@ pub const PROJECT_REQUESTS: &str = "projectRequests";
 /// ClusterRole for operators, with all custom verbs.
 pub const OPERATOR_ROLE: &str = "allotment:garden-operator";
 
+/// Returns whether a Project can have this namespace. As in Gardener, the administrators' Project can have `garden`.
+pub fn is_project_namespace(namespace: &str) -> bool {
+    namespace.starts_with(PROJECT_NAMESPACE_PREFIX) || namespace == crate::placement::GARDEN_NAMESPACE
+}
+
 /// Returns the taint key of the SeedBinding with this name.
 pub fn taint_key(binding: &str) -> String {
     format!("{TAINT_PREFIX}{binding}")

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use allotment_api::catalog::{Shoot, Stored};
 use allotment_api::placement::Seed;
-use allotment_api::tenancy::names::{COPIED_FROM, PROJECT_NAMESPACE_PREFIX};
+use allotment_api::tenancy::names::{COPIED_FROM, is_project_namespace};
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use allotment_core::catalog::{PrivateKind, ProfileKey};
 use allotment_core::placement::ShootEntry;
@@ -59,8 +59,7 @@ impl Binder<'_> {
         self.refresh_shared_policy().await?;
         // A project's namespace and a profile's parent are immutable, so only missing objects need a read.
         let lacks_project = |namespace: &str| {
-            namespace.starts_with(PROJECT_NAMESPACE_PREFIX)
-                && self.cache.read().snapshot.policy.project_of(namespace).is_none()
+            is_project_namespace(namespace) && self.cache.read().snapshot.policy.project_of(namespace).is_none()
         };
         if shoots.iter().any(|shoot| lacks_project(&shoot.key.namespace)) {
             self.refresher().refresh_kind(None, identity::<Project>).await?;

@@ -54,7 +54,18 @@ fn group(text: &str) -> Option<Vec<Comparison>> {
         let after = after.trim_start();
         let end = after.find([',', ' ', '<', '>', '=', '!', '~', '^']).unwrap_or(after.len());
         let (version, after) = after.split_at(end);
-        comparisons.push(Comparison::parse(operator(symbol)?, version)?);
+        let operator = operator(symbol)?;
+        rest = after.trim_start_matches([',', ' ']);
+
+        // `1.32 - 1.34` includes both ends.
+        let Some(range_end) = rest.strip_prefix("- ").filter(|_| symbol.is_empty()) else {
+            comparisons.push(Comparison::parse(operator, version)?);
+            continue;
+        };
+        let range_end = range_end.trim_start();
+        let (last, after) = range_end.split_once([',', ' ']).unwrap_or((range_end, ""));
+        comparisons.push(Comparison::parse(Operator::GreaterOrEqual, version)?);
+        comparisons.push(Comparison::parse(Operator::LessOrEqual, last)?);
         rest = after.trim_start_matches([',', ' ']);
     }
     (!comparisons.is_empty()).then_some(comparisons)
@@ -175,6 +186,8 @@ mod tests {
         for text in [">=1.25, <1.28", ">= 1.25 < 1.28", ">=1.25<1.28"] {
             check(text, &["1.25.0", "1.27.9"], &["1.24.9", "1.28.0"]);
         }
+        check("1.32 - 1.34", &["1.32.0", "1.34.9"], &["1.31.9", "1.35.0"]);
+        check("1.32.1 - 1.34.2, != 1.33", &["1.32.1", "1.34.2"], &["1.32.0", "1.33.1", "1.34.3"]);
         check("~1.2.3 || ^2", &["1.2.4", "2.5.0"], &["1.3.0", "3.0.0"]);
         check("< 1.26 || > 1.28", &["1.25.0", "1.29.0"], &["1.26.0", "1.28.3"]);
     }

@@ -22,7 +22,6 @@ use super::constraint::Constraint;
 use super::{certificates, dates, lifecycle};
 
 pub(super) const ARCHITECTURES: [&str; 2] = ["amd64", "arm64"];
-const CLASSIFICATIONS: [&str; 3] = ["deprecated", "preview", "supported"];
 /// Maximum length of a name or version. Matches the limit for object names.
 const MAX_KEY_BYTES: usize = 253;
 /// Length to which error messages truncate an overlong name.
@@ -209,7 +208,7 @@ pub(super) fn kubernetes(kubernetes: Option<&Shared<Kubernetes>>, result: &mut V
             result.error(FieldError::invalid(&path.child("version"), &entry.version, detail));
         }
         result.date(entry.expiration_date.as_ref(), || path.child("expirationDate"));
-        result.one_of(entry.classification.as_ref(), &CLASSIFICATIONS, || path.child("classification"));
+        result.one_of(entry.classification.as_ref(), &lifecycle::STAGES, || path.child("classification"));
         let has_plain_fields = entry.expiration_date.is_some() || entry.classification.is_some();
         lifecycle::check(entry.lifecycle.as_ref(), has_plain_fields, &path, result);
         result.other(&entry.other, || path.clone());
@@ -225,13 +224,11 @@ fn is_plain_version(text: &str) -> bool {
         && text.parse::<Version>().is_ok_and(|version| !version.is_pre_release() && version.build.is_empty())
 }
 
-/// Parses one to three numbers with an optional semver suffix. Leading zeros are allowed, as in `18.04.20190617`.
+/// Parses one to three numbers with an optional `v` and semver suffix. Leading zeros are allowed, as in `18.04.20190617`.
 pub(super) fn image_version(text: &str) -> Option<Version> {
     let end = text.find(['-', '+']).unwrap_or(text.len());
     let (numbers, rest) = text.split_at(end);
-    if text.starts_with('v') {
-        return None;
-    }
+    let numbers = numbers.strip_prefix('v').unwrap_or(numbers);
     let number = |part: &str| match part.trim_start_matches('0') {
         "" if !part.is_empty() => "0".to_owned(),
         significant => significant.to_owned(),
@@ -261,7 +258,7 @@ fn image_entry(entry: &ImageVersion, path: &Path, result: &mut ValidationResult)
         result.error(FieldError::invalid(&path.child("version"), &entry.version, detail));
     }
     result.date(entry.expiration_date.as_ref(), || path.child("expirationDate"));
-    result.one_of(entry.classification.as_ref(), &CLASSIFICATIONS, || path.child("classification"));
+    result.one_of(entry.classification.as_ref(), &lifecycle::STAGES, || path.child("classification"));
     let has_plain_fields = entry.expiration_date.is_some() || entry.classification.is_some();
     lifecycle::check(entry.lifecycle.as_ref(), has_plain_fields, path, result);
     let mut seen = BTreeSet::new();
@@ -416,10 +413,11 @@ mod tests {
 
     #[test]
     fn parses_real_image_versions() {
-        for text in ["15.4", "16", "18.04.201906170", "1.0.1-dev", "1443.3.0", "0.0.0", "15.4.20220818+build.1"] {
+        for text in ["15.4", "16", "18.04.201906170", "1.0.1-dev", "1443.3.0", "0.0.0", "15.4.20220818+build.1", "v1.2"]
+        {
             assert!(image_version(text).is_some(), "{text}");
         }
-        for text in ["", "latest", "15.x", "1.2.3.4", "1..2", "v1.2", "15.4-", "1 2"] {
+        for text in ["", "latest", "15.x", "1.2.3.4", "1..2", "v", "15.4-", "1 2"] {
             assert!(image_version(text).is_none(), "{text}");
         }
     }

@@ -152,7 +152,12 @@ impl Explainer<'_> {
         let partial = PartialVersion::parse(version);
         let matches = |text: &str| partial.as_ref().is_some_and(|partial| partial.matches(text));
         let matching = all.iter().filter(|entry| entry.version == version || matches(&entry.version));
-        let verdict = unusable_verdict(matching.map(|entry| entry.lifecycle()), self.now);
+        let lifecycles: Vec<_> = matching.map(|entry| entry.lifecycle()).collect();
+        // A usable version can only be too far from that of the control plane.
+        let verdict = match lifecycles.iter().any(|lifecycle| lifecycle.is_usable(self.now)) {
+            true => Verdict::Mismatch,
+            false => unusable_verdict(lifecycles.into_iter(), self.now),
+        };
         self.add(&path, version, |_| verdict);
         match entry {
             Some(entry) => self.set_dates(Some(&VersionKey::Kubernetes(version)), entry.lifecycle().expires().cloned()),

@@ -8,7 +8,7 @@ use super::dates::has_passed;
 use super::entries::ValidationResult;
 
 /// The stages in the order in which a version passes through them.
-const STAGES: [&str; 5] = ["unavailable", "preview", "supported", "deprecated", "expired"];
+pub(super) const STAGES: [&str; 5] = ["unavailable", "preview", "supported", "deprecated", "expired"];
 
 /// Validates the `lifecycle` of the version at `path`. `has_plain_fields` tells whether the version also sets
 /// `expirationDate` or `classification`.

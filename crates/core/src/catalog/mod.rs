@@ -29,6 +29,7 @@ mod parent;
 mod partial_images;
 mod parts;
 mod plan;
+mod pools;
 mod private;
 mod private_kind;
 mod profile;
@@ -36,6 +37,7 @@ mod reference;
 mod render;
 mod size_limit;
 mod status;
+mod stepping;
 mod undecodable;
 mod usage;
 mod verbs;
@@ -64,7 +66,7 @@ pub use private::{
 pub use private_kind::PrivateKind;
 pub use profile::validate_cloud_profile;
 pub use reference::{
-    ProfileKind, Reference, SwitchError, TerminatingProfile, check_switch, reference, reference_fields, used_profile,
+    ProfileKind, Reference, ReferenceFields, SwitchError, TerminatingProfile, check_switch, reference, used_profile,
 };
 pub use render::{Rendered, errors_from_parent_change, is_self_contained, render};
 pub use size_limit::size_limit_error;

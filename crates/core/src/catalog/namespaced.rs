@@ -13,6 +13,7 @@ use k8s_openapi::jiff::Timestamp;
 use super::dates::{has_passed, later};
 use super::entries::ValidationResult;
 use super::parent::Parent;
+use super::private::PrivateWrite;
 use super::versions::{VersionKey, date_field, private_without, versions_with_dates};
 
 /// The only inherited field that a NamespacedCloudProfile may set.
@@ -105,8 +106,10 @@ pub(super) fn removal_date<'a>(
     parent.effective(key, own).filter(|_| !never_expires(private, key, own))
 }
 
-/// Warns about past dates, about `providerConfig`, and about content that Gardener rejects in a new NamespacedCloudProfile.
-pub(super) fn check(spec: &PrivateCloudProfileSpec, parent: &Parent, now: Timestamp, result: &mut ValidationResult) {
+/// Rejects a new definition of a parent's image version. Warns about past dates, about `providerConfig`, and about
+/// harmless content that Gardener rejects.
+pub(super) fn check(spec: &PrivateCloudProfileSpec, write: &PrivateWrite<'_>, result: &mut ValidationResult) {
+    let PrivateWrite { parent, now, .. } = *write;
     let kubernetes = spec.kubernetes.as_ref();
     let images = &spec.machine_images;
     for (key, date) in versions_with_dates(kubernetes, images) {
@@ -122,15 +125,7 @@ pub(super) fn check(spec: &PrivateCloudProfileSpec, parent: &Parent, now: Timest
             Some(_) | None => {}
         }
     }
-    for image in images {
-        let keys = image.versions.iter().filter(|entry| redefines(entry));
-        let keys = keys.map(|entry| VersionKey::Image(&image.name, &entry.version));
-        for key in keys.filter(|key| parent.date(key).is_some()) {
-            let detail =
-                "replaces the parent's definition, which Gardener allows only if this profile had the version first";
-            result.warn(|| format!("{key}: {detail}: set only expirationDate"));
-        }
-    }
+    check_redefinitions(spec, write, result);
     if spec.other.contains_key(PROVIDER_CONFIG) {
         let detail = "is stored but has no effect: status.cloudProfileSpec has the parent's providerConfig";
         result.warn(|| format!("spec.{PROVIDER_CONFIG}: {detail}"));
@@ -138,4 +133,31 @@ pub(super) fn check(spec: &PrivateCloudProfileSpec, parent: &Parent, now: Timest
     if !spec.regions.is_empty() {
         result.warn(|| "spec.regions: Gardener has no such field: use a PrivateCloudProfile to add regions".to_owned());
     }
+}
+
+/// A profile keeps the definition of a version that it had before its parent, because its Shoots rely on it.
+fn check_redefinitions(spec: &PrivateCloudProfileSpec, write: &PrivateWrite<'_>, result: &mut ValidationResult) {
+    for image in &spec.machine_images {
+        for entry in image.versions.iter().filter(|entry| redefines(entry)) {
+            let key = VersionKey::Image(&image.name, &entry.version);
+            if write.parent.date(&key).is_none() {
+                continue;
+            }
+
+            if write.old.is_some_and(|old| has_definition(old, &image.name, entry)) {
+                result.warn(|| format!("{key}: replaces the parent's definition: set only expirationDate"));
+            } else {
+                let detail = "the parent defines this version: set only expirationDate, or choose another version";
+                result.error(FieldError::forbidden(&Path::new(&key.to_string()), detail));
+            }
+        }
+    }
+}
+
+/// Returns whether a profile has this entry for an image, apart from the date.
+fn has_definition(spec: &PrivateCloudProfileSpec, image: &str, entry: &ImageVersion) -> bool {
+    let undated = |entry: &ImageVersion| ImageVersion { expiration_date: None, lifecycle: None, ..entry.clone() };
+    let images = spec.machine_images.iter().filter(|stored| stored.name == image);
+    let mut stored = images.flat_map(|stored| &stored.versions).filter(|stored| stored.version == entry.version);
+    stored.any(|stored| undated(stored) == undated(entry))
 }

@@ -136,7 +136,7 @@ fn check(spec: &PrivateCloudProfileSpec, write: &PrivateWrite<'_>, result: &mut 
     capabilities::check_machine_types(&spec.machine_types, definitions, result);
     result.other(&spec.other, || Path::new("spec"));
     match spec.overrides_parent {
-        true => namespaced::check(spec, write.parent, write.now, result),
+        true => namespaced::check(spec, write, result),
         false => check_dates(spec, write, result),
     }
 
@@ -194,7 +194,9 @@ fn check_only_dates_set(spec: &PrivateCloudProfileSpec, result: &mut ValidationR
     for entry in super::versions::kubernetes_versions(spec.kubernetes.as_ref()) {
         let path = || Path::new("spec").child("kubernetes").child("versions").key(&entry.version);
         let known = entry.classification.as_ref().map(|_| "classification");
-        let known = known.into_iter().chain(entry.lifecycle.as_ref().map(|_| "lifecycle"));
+        // Gardener accepts stages in a NamespacedCloudProfile. The stage `expired` has the date.
+        let has_forbidden_stages = entry.lifecycle.is_some() && !spec.overrides_parent;
+        let known = known.into_iter().chain(has_forbidden_stages.then_some("lifecycle"));
         for field in known.chain(entry.other.keys().map(String::as_str)) {
             let detail = "only expirationDate may be set for a version of the parent: remove this field";
             result.error(FieldError::forbidden(&path().child(field), detail));

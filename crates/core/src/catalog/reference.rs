@@ -144,12 +144,38 @@ pub fn reference(new: &ShootSpec, old: Option<&ShootSpec>) -> Result<Reference, 
     }
 }
 
-/// Returns the values of `cloudProfile` and `cloudProfileName` for a reference. The latter is set only for a
-/// CloudProfile.
-pub fn reference_fields(reference: &Reference) -> (CloudProfileReference, Option<String>) {
-    let (kind, name) = reference.kind_and_name();
-    let legacy = (reference.kind == ProfileKind::CloudProfile).then(|| reference.name.clone());
-    (CloudProfileReference { kind: Some(kind.to_owned()), name: name.to_owned() }, legacy)
+/// The values of a Shoot's `cloudProfile` and `cloudProfileName`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReferenceFields {
+    /// The value of `cloudProfile`.
+    pub cloud_profile: Option<CloudProfileReference>,
+    /// The value of `cloudProfileName`.
+    pub legacy: Option<String>,
+}
+
+impl ReferenceFields {
+    /// Returns the values that a Shoot has.
+    pub fn of(spec: &ShootSpec) -> Self {
+        ReferenceFields { cloud_profile: spec.cloud_profile.clone(), legacy: spec.cloud_profile_name.clone() }
+    }
+
+    /// Returns the values to store for a write that resolves to `reference`.
+    ///
+    /// Gardener rejects a new Shoot with both fields, so only the one that names the profile stays. A Shoot that is stored
+    /// with both keeps them, because its manifest could have either.
+    pub fn desired(reference: &Reference, new: &ShootSpec, old: Option<&ShootSpec>) -> Self {
+        if declared(new).ok().flatten().as_ref() != Some(reference) {
+            return ReferenceFields { cloud_profile: None, legacy: Some(reference.name.clone()) };
+        }
+
+        let (kind, name) = reference.kind_and_name();
+        let had_both = old.is_some_and(|old| old.cloud_profile.is_some() && old.cloud_profile_name.is_some());
+        let keeps_legacy = had_both && legacy(new).as_ref() == Some(reference);
+        ReferenceFields {
+            cloud_profile: Some(CloudProfileReference { kind: Some(kind.to_owned()), name: name.to_owned() }),
+            legacy: keeps_legacy.then(|| name.to_owned()),
+        }
+    }
 }
 
 /// The error for a profile that accepts no new Shoots, because they would delay a deletion.

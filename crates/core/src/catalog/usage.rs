@@ -4,6 +4,7 @@
 //! removed.
 
 mod image;
+mod region;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,8 +17,10 @@ use k8s_openapi::jiff::Timestamp;
 use super::capabilities::{Hardware, machine_architecture};
 use super::dates::has_passed;
 use super::lifecycle::why_unusable;
+use super::pools::Pool;
 use super::reference::Reference;
 use super::render::kubernetes_of;
+use super::stepping::is_necessary_step;
 use super::versions::{VersionKey, dedup_versions, versions_with_dates};
 use super::{compatibility, image_request, node_limit};
 
@@ -65,12 +68,14 @@ pub fn check_usage(
     validator.names(workers(shoot), old.map(workers).unwrap_or_default());
     validator.errors.extend(node_limit::check(shoot, old, profile, name));
     let version = kubernetes(shoot);
-    if version != old.and_then(kubernetes) {
+    let stored_version = old.and_then(kubernetes);
+    if version != stored_version && !is_step(profile, stored_version, version, now) {
         validator.kubernetes(version, &path.child("kubernetes").child("version"));
     }
     if !same_region {
         validator.region(&path.child("region"));
     }
+    validator.access_restrictions(shoot, old.filter(|_| same_region));
     // If pool names are duplicated, the first pool wins.
     let before = old.map(workers).unwrap_or_default().iter().rev().map(|worker| (worker.name.as_str(), worker));
     let before: BTreeMap<&str, &Worker> = before.collect();
@@ -81,8 +86,20 @@ pub fn check_usage(
         let before = before.get(worker.name.as_str()).copied();
         validator.worker(worker, before);
         validator.compatibility((shoot, worker), old.zip(before));
+
+        let stored = old.zip(before).map(|(shoot, worker)| Pool { shoot, worker });
+        let path = path.child("provider").child("workers").key(&worker.name);
+        validator.errors.extend(Pool { shoot, worker }.check(stored, &path));
     }
+    validator.errors.truncate(MAX_ERRORS);
     validator.errors
+}
+
+/// Returns whether an upgrade goes to an expired version because there is no way around it.
+fn is_step(profile: &CloudProfileSpec, from: Option<&str>, to: Option<&str>, now: Timestamp) -> bool {
+    let Some(current) = from.and_then(|text| Version::parse_short(text).ok()) else { return false };
+    let entry = kubernetes_of(profile).iter().find(|entry| Some(entry.version.as_str()) == to);
+    entry.is_some_and(|entry| is_necessary_step(profile, &current, entry, now))
 }
 
 /// Checks that the target of a profile switch has the Shoot's region, zones, machine types, volume types and image
@@ -192,11 +209,11 @@ pub fn last_matching_versions<'p>(
     last
 }
 
-fn kubernetes(shoot: &ShootSpec) -> Option<&str> {
+pub(super) fn kubernetes(shoot: &ShootSpec) -> Option<&str> {
     shoot.kubernetes.as_ref()?.version.as_deref().filter(|version| !version.is_empty())
 }
 
-fn kubernetes_of_worker(worker: &Worker) -> Option<&str> {
+pub(super) fn kubernetes_of_worker(worker: &Worker) -> Option<&str> {
     worker.kubernetes.as_ref()?.version.as_deref().filter(|version| !version.is_empty())
 }
 
@@ -263,15 +280,6 @@ impl Validator<'_> {
             false => format!("{}; {}", describe_unusable(version, &matching, now), offered()),
         };
         self.reject(path, version, detail);
-    }
-
-    fn region(&mut self, path: &Path) {
-        let Some(region) = self.region else { return };
-        if !self.profile.regions.iter().any(|entry| entry.name == region) {
-            let names = list_or_none(self.profile.regions.iter().map(|entry| entry.name.as_str()));
-            let detail = format!("there is no region {region:?}; {} offers {names}", self.name);
-            self.reject(path, region, detail);
-        }
     }
 
     fn worker(&mut self, worker: &Worker, before: Option<&Worker>) {
@@ -368,59 +376,8 @@ impl Validator<'_> {
             self.reject(&path.child("type"), requested, detail);
         }
     }
-
-    /// Checks that each zone exists in the region and has the pool's machine and volume types. Each check runs only if
-    /// one of its inputs changed. `before` is the stored pool, if the region is unchanged.
-    fn zones(&mut self, worker: &Worker, before: Option<&Worker>, path: &Path) {
-        let Some(name) = self.region else { return };
-        let offered = self.profile.regions.iter().find(|entry| entry.name == name).cloned();
-        if offered.is_none() && !self.same_region {
-            // The region check already reports this.
-            return;
-        }
-        let known: BTreeSet<&str> = before.into_iter().flat_map(|pool| &pool.zones).map(String::as_str).collect();
-        let same_type = before.is_some_and(|before| before.machine.type_ == worker.machine.type_);
-        let volumes = volume_types(worker);
-        let volumes_before = before.map(volume_types).unwrap_or_default();
-        for (index, zone) in worker.zones.iter().enumerate() {
-            if self.is_full() {
-                return;
-            }
-            let path = path.child("zones").index(index);
-            let same_zone = known.contains(zone.as_str());
-            let entry = offered.as_ref().and_then(|region| region.zones.iter().find(|entry| entry.name == *zone));
-            let Some(entry) = entry else {
-                if !same_zone {
-                    let detail = match &offered {
-                        None => format!("region {name:?} is no longer in the profile, so zones cannot be added"),
-                        Some(region) => {
-                            let names = list_or_none(region.zones.iter().map(|entry| entry.name.as_str()));
-                            format!("region {name:?} has no such zone; it has {names}")
-                        }
-                    };
-                    self.reject(&path, zone, detail);
-                }
-                continue;
-            };
-            if self.now.is_none() {
-                continue;
-            }
-            let machine = &worker.machine.type_;
-            if !(same_zone && same_type) && entry.unavailable_machine_types.contains(machine) {
-                let detail = format!("machine type {machine:?} is not available in this zone");
-                self.reject(&path, zone, format!("{detail}: choose another zone or type"));
-            }
-            let needs_check =
-                |requested: &str| volumes.contains(requested) && !(same_zone && volumes_before.contains(requested));
-            for requested in entry.unavailable_volume_types.iter().filter(|requested| needs_check(requested)) {
-                let detail = format!("volume type {requested:?} is not available in this zone: choose another one");
-                self.reject(&path, zone, detail);
-            }
-        }
-    }
 }
 
-/// Returns the name and version of a pool's image. The version is empty if the pool specifies none.
 /// Returns the name and version of a pool's image. An empty version matches any version.
 pub(super) fn image_of(worker: &Worker) -> Option<(&str, &str)> {
     worker.machine.image.as_ref().map(|image| (image.name.as_str(), image.version.as_deref().unwrap_or_default()))

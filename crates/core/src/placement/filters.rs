@@ -18,7 +18,7 @@ pub const MIN_ZONES: usize = 3;
 pub enum Choice {
     /// The built-in scheduler. All filters apply.
     Scheduler,
-    /// A client that set `spec.seedName`. The region filter does not apply.
+    /// A client that set `spec.seedName`. The Seed can be in any region, and of any provider that the profile allows.
     Explicit,
 }
 
@@ -33,6 +33,8 @@ pub(super) struct Rule<'a> {
     tenant_sources: Vec<Sources<'a>>,
     profile: Option<(&'a str, &'a SeedSelector)>,
     needs_region: bool,
+    /// Whether the Seed must have the Shoot's provider type, even if the profile allows others.
+    needs_provider: bool,
 }
 
 /// A Seed, with the facts that are the same for all Shoots.
@@ -82,6 +84,7 @@ pub(crate) fn could_host(policy: &Policy, template: &ShootEntry, seed: &Seed) ->
         tenant_sources: Vec::new(),
         profile: None,
         needs_region: same_region && template.is_pending(),
+        needs_provider: false,
     };
     let target = Candidate::new(policy, seed, Usage::default());
     let may_pass =
@@ -101,6 +104,7 @@ impl<'a> Rule<'a> {
             tenant_sources: tenants.iter().flat_map(|it| &it.all).map(|it| snapshot.policy.sources(it)).collect(),
             profile: snapshot.root_profile(shoot),
             needs_region: same_region && choice == Choice::Scheduler,
+            needs_provider: (same_region || shoot.is_testing) && choice == Choice::Scheduler,
         }
     }
 
@@ -189,7 +193,13 @@ fn provider<'a>(rule: &'a Rule<'a>, target: &'a Candidate<'a>) -> Option<Rejecti
     let (profile, selector) = rule.profile?;
     let actual = &target.seed.spec.provider.type_;
     let matches = matches_provider(selector, target.seed).unwrap_or_else(|| *actual == rule.shoot.provider);
-    (!matches).then_some(Rejection::Provider { profile, actual })
+    if !matches {
+        return Some(Rejection::Provider { profile, actual });
+    }
+
+    // A region's name means nothing with another provider.
+    let wanted = &rule.shoot.provider;
+    (rule.needs_provider && wanted != actual).then_some(Rejection::OtherProvider { wanted, actual })
 }
 
 fn access_restrictions<'a>(rule: &'a Rule<'a>, target: &'a Candidate<'a>) -> Option<Rejection<'a>> {

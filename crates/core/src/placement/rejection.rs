@@ -50,6 +50,11 @@ pub(super) enum Rejection<'a> {
         profile: &'a str,
         actual: &'a str,
     },
+    /// The profile allows the provider type, but the strategy does not.
+    OtherProvider {
+        wanted: &'a str,
+        actual: &'a str,
+    },
     AccessRestriction(&'a str),
     Zones(usize),
     NamedZone(&'a str),
@@ -72,7 +77,7 @@ impl Rejection<'_> {
             Self::Excluded(_) | Self::Locked(_) | Self::ExcludedByTenant(_) => PlacementReason::BindingSelectsNoSeed,
             Self::Reserved(_) => PlacementReason::SeedReserved,
             Self::ProfileSelector(..) | Self::ShootSelector(_) => PlacementReason::SelectorMismatch,
-            Self::Provider { .. } => PlacementReason::ProviderMismatch,
+            Self::Provider { .. } | Self::OtherProvider { .. } => PlacementReason::ProviderMismatch,
             Self::AccessRestriction(_) => PlacementReason::AccessRestrictionMissing,
             Self::Zones(_) | Self::NamedZone(_) | Self::WorkerZones(_) => PlacementReason::TooFewZones,
             Self::Taint(_) => PlacementReason::TaintNotTolerated,
@@ -115,6 +120,7 @@ impl Rejection<'_> {
             }
             Self::ShootSelector(selector) => format!("does not match spec.seedSelector ({})", describe(selector)),
             Self::Provider { actual, .. } => format!("has the provider type {actual}"),
+            Self::OtherProvider { wanted, actual } => format!("has the provider type {actual} instead of {wanted}"),
             Self::AccessRestriction(name) => format!("does not support the access restriction {name}"),
             Self::Zones(count) => format!("has {count} of the {MIN_ZONES} zones that the control plane needs"),
             Self::NamedZone(zone) => format!("lacks the zone {zone}"),
@@ -149,6 +155,7 @@ impl Rejection<'_> {
             Self::Provider { profile, .. } => {
                 format!("ask an operator to list that type in seedSelector.providerTypes of CloudProfile {profile}")
             }
+            Self::OtherProvider { .. } => "name the Seed in spec.seedName".to_owned(),
             Self::AccessRestriction(_) => "remove it from spec.accessRestrictions".to_owned(),
             Self::Zones(_) => "set the failureTolerance type to node".to_owned(),
             Self::NamedZone(_) => "change or remove spec.controlPlane.zones".to_owned(),

@@ -43,6 +43,8 @@ impl<'a> Scheduler<'a> {
             let same_provider = provider.type_ == shoot.provider;
             let measure = || config.distance(profile, &shoot.region, region, same_provider);
             let distance = prefers_near.then(|| *distances.entry((region, same_provider)).or_insert_with(measure));
+            // Of two Seeds at the same distance, the one of the Shoot's provider wins.
+            let distance = (distance, !same_provider);
             let misses_workers = candidate.misses_workers(ZoneSelection::Prefer, shoot);
             (rule.tenants_out_of_policy(candidate.seed), misses_workers, distance, candidate.load_without(shoot), index)
         });

@@ -1,5 +1,6 @@
 //! The lifecycle that Projects and ProjectGroups share: the finalizer, the namespace and the roles.
 
+use allotment_api::placement::GARDEN_NAMESPACE;
 use allotment_api::reasons::{AdmissionReason, ConditionType, ProjectPhase, TenancyReason};
 use allotment_api::tenancy::SeedBinding;
 use allotment_api::tenancy::names::{ADOPTED_NAMESPACE, FINALIZER, KEEP_NAMESPACE};
@@ -47,6 +48,10 @@ pub fn asks_to_be_kept(namespace: &ObjectMeta) -> Option<bool> {
 
 /// Returns whether a namespace outlives its team. By default, it does if the platform did not create it.
 pub fn outlives_team(namespace: &ObjectMeta, team: &ObjectMeta) -> bool {
+    if namespace.name.as_deref() == Some(GARDEN_NAMESPACE) {
+        return true;
+    }
+
     // A team from an earlier release has no annotation.
     let is_older = namespace.creation_timestamp.is_some() && namespace.creation_timestamp < team.creation_timestamp;
     asks_to_be_kept(namespace).unwrap_or(is_older || annotation(team, ADOPTED_NAMESPACE).is_some())
@@ -157,9 +162,10 @@ impl<'a> Lifecycle<'a> {
 
     /// A later team can invite the same names, so they must first leave the clusters' role bindings.
     fn remove_finalizer(&self) -> Option<Plan> {
-        let project =
-            self.snapshot.projects.get(&self.team.key.name).filter(|_| self.team.key.kind == TeamKind::Project);
-        if project.is_some_and(|project| !project.pending_departures().is_empty()) {
+        if self.team.key.kind == TeamKind::Project
+            && let Some(project) = self.snapshot.projects.get(&self.team.key.name)
+            && !project.pending_departures().is_empty()
+        {
             return None;
         }
         has_finalizer(self.team.metadata, FINALIZER).then(|| self.set_finalizer(false))

@@ -191,6 +191,14 @@ impl TeamKind {
         }
     }
 
+    /// Returns whether an object of this kind can have the namespace.
+    pub fn can_have(self, namespace: &str) -> bool {
+        match self {
+            TeamKind::Project => names::is_project_namespace(namespace),
+            TeamKind::Group => namespace.starts_with(names::GROUP_NAMESPACE_PREFIX),
+        }
+    }
+
     /// Returns the namespace label that names the object.
     pub const fn name_label(self) -> &'static str {
         match self {

@@ -16,7 +16,7 @@ use allotment_api::placement::{BINDING_SUBRESOURCE, GARDEN_NAMESPACE, SCHEDULER_
 use allotment_api::requests::Cluster;
 use allotment_api::tenancy::Project;
 use allotment_api::tenancy::ProjectGroup;
-use allotment_api::tenancy::names::{GROUP_NAMESPACE_PREFIX, PROJECT_NAMESPACE_PREFIX, TAINT_SEEDS};
+use allotment_api::tenancy::names::{GROUP_NAMESPACE_PREFIX, TAINT_SEEDS, is_project_namespace};
 use allotment_apiserver::registry::Subresource;
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::{ApiError, ErrorSubject};
@@ -314,7 +314,7 @@ impl PlacementResolver<'_> {
     async fn project(&self, client: &Client) -> Result<Found, kube::Error> {
         let api = Api::<Project>::all(client.clone());
         let namespace = self.request.namespace;
-        if !namespace.starts_with(PROJECT_NAMESPACE_PREFIX) {
+        if !is_project_namespace(namespace) {
             return Ok(Found::Nothing);
         }
         let read = |snapshot: &Snapshot| snapshot.policy.project_of(namespace).map(str::to_owned);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use allotment_admission::Denial;
 use allotment_api::catalog::GROUP;
-use allotment_api::tenancy::names::{GROUP_NAMESPACE_PREFIX, MEMBER_RBAC, PROJECT_NAMESPACE_PREFIX};
+use allotment_api::tenancy::names::{GROUP_NAMESPACE_PREFIX, MEMBER_RBAC, is_project_namespace};
 use allotment_api::tenancy::names::{login_of_user, team_of_invited};
 use allotment_api::tenancy::{Project, ProjectGroup};
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
@@ -131,7 +131,7 @@ fn account_of(user: &str) -> &str {
 fn would_multiply(account: &str, kind: TeamKind) -> bool {
     let Some(namespace) = account.strip_prefix(SERVICE_ACCOUNT_PREFIX) else { return false };
     let is_of_group = namespace.starts_with(GROUP_NAMESPACE_PREFIX);
-    let is_of_project = namespace.starts_with(PROJECT_NAMESPACE_PREFIX);
+    let is_of_project = is_project_namespace(namespace);
     is_of_group || (is_of_project && kind == TeamKind::Project)
 }
 

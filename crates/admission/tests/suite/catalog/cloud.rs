@@ -331,8 +331,8 @@ fn rejects_unmutated_objects() {
     let caller = Caller { username: "alice".to_owned(), ..Caller::default() };
     let fixture = Fixture::default().profile(parent()).private(private(serde_json::json!({})));
     let unfinished = value(serde_json::json!({"metadata": {"name": "x"}, "spec": {"parent": "central"}}));
-    let legacy = value(serde_json::json!({"metadata": {"name": "x"}, "spec": {"cloudProfileName": "central"}}));
-    for (kind, object) in [("PrivateCloudProfile", &unfinished), ("Shoot", &legacy)] {
+    let kindless = value(serde_json::json!({"metadata": {"name": "x"}, "spec": {"cloudProfile": {"name": "central"}}}));
+    for (kind, object) in [("PrivateCloudProfile", &unfinished), ("Shoot", &kindless)] {
         let write = Write {
             operation: Operation::Create,
             kind,

@@ -5,7 +5,7 @@ use allotment_machinery::json::{Value, parse};
 use super::fixture::*;
 
 #[test]
-fn normalizes_both_reference_forms() {
+fn stores_only_the_field_that_names_the_profile() {
     let fixture = Fixture::default().profile(parent()).private(private(serde_json::json!({})));
     let stored = |old: &Value, spec: serde_json::Value| {
         let mut new = shoot("s", on_central(), "1.30.1");
@@ -16,13 +16,18 @@ fn normalizes_both_reference_forms() {
         }
         let (written, _) = fixture.write("alice", "Shoot", old, &new).expect("accepted");
         serde_json::json!([
-            typed::<serde_json::Value>(written.at(&["spec", "cloudProfile"]).expect("one")),
+            written.at(&["spec", "cloudProfile"]).map(typed::<serde_json::Value>),
             written.at(&["spec", "cloudProfileName"]).and_then(Value::as_str)
         ])
     };
-    let both = serde_json::json!([on_central(), "central"]);
-    assert_eq!(stored(&Value::Null, serde_json::json!({"cloudProfileName": "central"})), both);
-    assert_eq!(stored(&Value::Null, serde_json::json!({"cloudProfile": {"name": "central"}})), both);
+    let by_name = serde_json::json!([null, "central"]);
+    let by_reference = serde_json::json!([on_central(), null]);
+    let both = serde_json::json!({"cloudProfile": on_central(), "cloudProfileName": "central"});
+    assert_eq!(stored(&Value::Null, serde_json::json!({"cloudProfileName": "central"})), by_name);
+    assert_eq!(stored(&Value::Null, serde_json::json!({"cloudProfile": {"name": "central"}})), by_reference);
+    assert_eq!(stored(&Value::Null, both.clone()), by_reference);
+    let with_both = value(serde_json::json!({"metadata": {"name": "s"}, "spec": both}));
+    assert_eq!(stored(&with_both, both), serde_json::json!([on_central(), "central"]));
     assert_eq!(
         stored(&Value::Null, serde_json::json!({"cloudProfile": on_mine()})),
         serde_json::json!([on_mine(), null])
@@ -37,7 +42,7 @@ fn normalizes_both_reference_forms() {
             &shoot("s", on_mine(), "1.30.1"),
             serde_json::json!({"cloudProfile": on_mine(), "cloudProfileName": "central"})
         ),
-        both
+        by_name
     );
 
     let mut conflicting = shoot("s", on_mine(), "1.30.1");

@@ -144,6 +144,11 @@ impl Person<'_> {
     }
 
     #[track_caller]
+    pub(crate) fn check(&self, line: &str, code: i32, expected: &str) -> String {
+        check_command(&mut self.command(), line, code, expected)
+    }
+
+    #[track_caller]
     pub(crate) fn can(&self, line: &str, expected: &str) -> String {
         check_command(&mut self.command(), line, 0, expected)
     }

@@ -18,9 +18,28 @@ async fn customers_stay_within_their_limits() {
     tokio::join!(
         Box::pin(only_operators_weaken_a_locked_binding(&garden)),
         Box::pin(namespaces_outlive_their_project(&garden)),
+        Box::pin(only_administrators_use_the_namespace_garden(&garden)),
         Box::pin(former_owner_cannot_read_a_successor(&garden)),
         Box::pin(concurrent_groups_stop_at_the_limit(&garden)),
     );
+}
+
+async fn only_administrators_use_the_namespace_garden(garden: &Garden) {
+    let admin = &garden.admin;
+    let mut project = team("Project", "garden", "keeper");
+    project["spec"]["namespace"] = json!("garden");
+    garden.operator.cannot(Create, &project, &["only an administrator may use namespace garden"]).await;
+
+    let namespace = builtin("Namespace", "garden");
+    let labels = json!({"gardener.cloud/role": "project", "project.gardener.cloud/name": "garden"});
+    admin.can(set_metadata(json!({"labels": labels, "annotations": {KEEP_NAMESPACE: "false"}})), &namespace).await;
+    admin.can(Create, &project).await;
+    admin.wait_for_reason(&project, "Ready", "Reconciled").await;
+
+    // The namespace has the scheduler's configuration, so it outlives the Project in any case.
+    admin.can(Delete, &project).await;
+    admin.wait_for(&project, Value::is_null).await;
+    assert_eq!(admin.can(Get, &namespace).await["status"]["phase"], "Active");
 }
 
 async fn only_operators_weaken_a_locked_binding(garden: &Garden) {

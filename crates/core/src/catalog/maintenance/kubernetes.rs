@@ -1,11 +1,12 @@
 //! Selects the Kubernetes version of an automatic upgrade.
 
-use allotment_api::catalog::{CloudProfileSpec, KubernetesVersion, LifecycleStage};
+use allotment_api::catalog::{CloudProfileSpec, KubernetesVersion};
 use allotment_machinery::version::Version;
 use k8s_openapi::jiff::Timestamp;
 
 use super::expiration::{DEPRECATED, expires};
 use crate::catalog::render::kubernetes_of;
+use crate::catalog::stepping::{is_necessary_step, is_released};
 use crate::catalog::usage::version_matches;
 use crate::catalog::versions::VersionKey;
 
@@ -27,7 +28,7 @@ pub(super) fn current<'p>(profile: &'p CloudProfileSpec, requested: &str) -> Opt
 }
 
 /// Returns the best later patch release that `fits`. If there is none and `current` has expired, returns the best
-/// release of the next minor version. A deprecated version comes last, and a preview never.
+/// release of the next minor version, even an expired one. A deprecated version comes last, and a preview never.
 pub(super) fn successor<'p>(
     profile: &'p CloudProfileSpec,
     current: &KubernetesVersion,
@@ -45,8 +46,12 @@ pub(super) fn successor<'p>(
         let is_same_minor = version.minor == current.minor;
         let is_next_minor = version.minor.checked_sub(current.minor) == Some(1);
         let is_in_reach = is_same_minor || (may_leave_minor && is_next_minor);
-        let stage = entry.lifecycle().classification(now);
-        if is_in_reach && entry.lifecycle().is_usable(now) && stage != LifecycleStage::PREVIEW && fits(&version) {
+        if !is_in_reach || !fits(&version) {
+            continue;
+        }
+
+        if is_released(entry, now) || is_necessary_step(profile, &current, entry, now) {
+            let stage = entry.lifecycle().classification(now);
             let rank = Rank { is_same_minor, is_not_deprecated: stage != DEPRECATED, version, text: &entry.version };
             best = best.max(Some(rank));
         }

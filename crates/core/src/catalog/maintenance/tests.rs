@@ -84,6 +84,16 @@ fn upgrades_patches_on_request_and_expired_versions_always() {
 }
 
 #[test]
+fn steps_through_an_expired_minor_version() {
+    let versions = json!([{"version": "1.33.1", "expirationDate": PAST}, {"version": "1.34.1", "expirationDate": PAST},
+        {"version": "1.34.2", "expirationDate": PAST}, {"version": "1.35.0"}]);
+    let profile = serde_json::from_value(json!({"kubernetes": {"versions": versions}})).unwrap();
+    let upgrade = |version| plan_on(&profile, &shoot(version, false), ON, "02-02T00").upgrade;
+    assert_eq!(upgrade("1.33.1").as_deref(), Some("1.34.2"));
+    assert_eq!(upgrade("1.34.2").as_deref(), Some("1.35.0"));
+}
+
+#[test]
 fn upgrades_only_in_the_window() {
     let mut shoot = shoot("1.33.1", false);
     let early = plan(&shoot, ON, "02-02T21");

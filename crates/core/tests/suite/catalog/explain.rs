@@ -120,7 +120,7 @@ provider:
             ("spec.provider.workers[w].machine.image", "suse 15.4", Expired),
             ("spec.provider.workers[w].volume.type", "gp2", Unusable),
             ("spec.provider.workers[w].dataVolumes[0].type", "none", Unknown),
-            ("spec.provider.workers[x].kubernetes.version", "1.29.1", Ok),
+            ("spec.provider.workers[x].kubernetes.version", "1.29.1", Mismatch),
             ("spec.provider.workers[x].machine.type", "none", Unknown),
             ("spec.provider.workers[x].machine.image", "suse 16.0", Mismatch),
             ("spec.provider.workers[v].machine.type", "m", Mismatch),

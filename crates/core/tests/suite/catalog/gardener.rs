@@ -2,8 +2,9 @@
 
 use allotment_api::catalog::{CloudProfileSpec, PrivateCloudProfileSpec};
 use allotment_core::catalog::{
-    Reference, ResolvedProfile, Verdict, VersionKey, check_switch_usage, check_usage, diff, expire_private_profile,
-    explain_usage, node_limit_warnings, render, validate_cloud_profile, validate_private_profile, withdraws,
+    PrivateWrite, Reference, ResolvedProfile, Verdict, VersionKey, check_switch_usage, check_usage, diff,
+    expire_private_profile, explain_usage, node_limit_warnings, render, validate_cloud_profile,
+    validate_private_profile, withdraws,
 };
 use allotment_core::providers::gardener::offered_versions;
 
@@ -333,4 +334,93 @@ fn namespaced_profile_replaces_the_values_of_its_parent() {
     // No manifest can select these rules for a PrivateCloudProfile.
     assert!(!private("{parent: central, overridesParent: true, overrides_parent: true}").overrides_parent);
     assert_eq!(validate_private_profile(&private(text), &create(&parent, NOW)).errors.len(), 3);
+}
+
+#[test]
+fn pool_follows_its_control_plane_and_has_a_possible_size() {
+    let profile = cloud(
+        "{type: t, machineTypes: [{name: m}], kubernetes: {versions: [{version: 1.32.1}, {version: 1.34.1},
+          {version: 1.34.2}, {version: 1.35.1}, {version: 1.36.1}]}}",
+    );
+    let with = |(plane, pool): (&str, &str)| {
+        shoot(&format!(
+            "{{kubernetes: {{version: '{plane}'}}, provider: {{type: t, workers: [{{name: w, machine: {{type: m}}, {pool}}}]}}}}"
+        ))
+    };
+    let [v32, v34, v35] = ["1.32.1", "1.34.2", "1.35.1"].map(|it| format!("kubernetes: {{version: {it}}}"));
+    let [v32, v34, v35] = [v32.as_str(), v34.as_str(), v35.as_str()];
+    for (old, new, expect) in [
+        (None, ("1.34.1", v34), "must not be newer than the control plane, which has 1.34.1"),
+        (None, ("1.34", v34), ""),
+        (None, ("1.35.1", v32), ""),
+        (None, ("1.36.1", v32), "must be at most 3 minor versions older"),
+        (Some(("1.35.1", v32)), ("1.36.1", v32), "upgrade the pool first"),
+        (Some(("1.35.1", "minimum: 1")), ("1.35.1", v34), "would be a downgrade; set it to 1.35.1 or later"),
+        (Some(("1.34.2", "minimum: 1")), ("1.35.1", v34), ""),
+        (None, ("1.35.1", "minimum: 4, maximum: 3"), "minimum: Invalid value: 4: must not be above maximum"),
+        (None, ("1.35.1", "minimum: -1"), "must not be negative"),
+        // A stored mistake can be kept or corrected.
+        (Some(("1.32.1", v35)), ("1.34.1", v35), ""),
+        (Some(("1.34.2", v35)), ("1.34.2", v34), ""),
+    ] {
+        let name = Reference::cloud_profile("x");
+        assert_only(&check_usage(&with(new), old.map(with).as_ref(), &profile, &name, at(NOW)), expect, new.1);
+        assert_only(&check_usage(&with(new), Some(&with(new)), &profile, &name, at(NOW)), "", new.1);
+    }
+}
+
+#[test]
+fn region_must_offer_a_new_access_restriction() {
+    let profile = cloud("{regions: [{name: eu, accessRestrictions: [{name: eu-only}]}, {name: us}]}");
+    let with = |region: &str| shoot(&format!("{{region: {region}, accessRestrictions: [{{name: eu-only}}]}}"));
+    let errors = |new, old| check_usage(&new, old, &profile, &Reference::cloud_profile("x"), at(NOW));
+    let stored = with("us");
+    assert_only(&errors(with("eu"), None), "", "eu");
+    assert_only(&errors(with("us"), None), "region \"us\" of CloudProfile \"x\" does not offer this restriction", "us");
+    assert_only(&errors(with("us"), Some(&stored)), "", "stored");
+}
+
+#[test]
+fn upgrade_uses_an_expired_version_only_to_get_past_its_minor() {
+    let with = |version: &str| format!("{{kubernetes: {{version: '{version}'}}}}");
+    check_update(&with("1.35.4"), Some(&with("1.34.1")), "");
+    check_update(&with("1.35.4"), Some(&with("1.35.1")), "version 1.35.4 expired on");
+    check_update(&with("1.35.4"), Some(&with("1.33.1")), "version 1.35.4 expired on");
+}
+
+#[test]
+fn accepts_the_spellings_that_gardener_accepts() {
+    let profile = cloud(
+        "{type: t, kubernetes: {versions: [{version: 1.36.1}, {version: 1.35.1, classification: expired},
+            {version: 1.34.1, classification: unavailable}]},
+          machineImages: [{name: os, versions: [{version: v3.0.0, kubeletVersionConstraint: 1.32 - 1.36}]}],
+          machineTypes: [{name: m, cpu: 0.5, memory: 1Gi}]}",
+    );
+    assert_eq!(validate_cloud_profile(&profile, None, at(NOW)).errors, []);
+    for (version, expect) in [("1.36.1", ""), ("1.35.1", "expired on"), ("1.34.1", "is unavailable")] {
+        let user = shoot(&pool(version, "m", "3", ""));
+        assert_only(&check_usage(&user, None, &profile, &Reference::cloud_profile("x"), at(NOW)), expect, version);
+    }
+}
+
+#[test]
+fn namespaced_profile_cannot_start_to_redefine_an_image_version() {
+    let parent = parent(PROFILE);
+    let with = |fields: &str| PrivateCloudProfileSpec {
+        overrides_parent: true,
+        ..private(&format!(
+            "{{parent: central, machineImages: [{{name: os, versions: [{{version: 10.1.1, {fields}}}]}}]}}"
+        ))
+    };
+    let stored = with("architectures: [arm64]");
+    for (old, new, is_accepted) in [
+        (None, with("architectures: [arm64]"), false),
+        (None, with("classification: deprecated"), false),
+        (None, with("lifecycle: [{classification: expired, startTime: '2090-01-01T00:00:00Z'}]"), true),
+        (Some(&stored), with("architectures: [arm64], expirationDate: '2090-01-01T00:00:00Z'"), true),
+        (Some(&stored), with("architectures: [amd64]"), false),
+    ] {
+        let errors = validate_private_profile(&new, &PrivateWrite { old, ..create(&parent, NOW) }).errors;
+        assert_only(&errors, if is_accepted { "" } else { "the parent defines this version" }, &to_yaml(&new));
+    }
 }

@@ -2,7 +2,7 @@
 
 use allotment_api::catalog::PrivateCloudProfileSpec;
 use allotment_core::catalog::{
-    FieldVerb, PastEntries, PrivateKind, Reference, expire_private_profile, reference, reference_fields, render,
+    FieldVerb, PastEntries, PrivateKind, Reference, ReferenceFields, expire_private_profile, reference, render,
     required_verbs, validate_private_profile,
 };
 
@@ -34,7 +34,7 @@ fn reference_tells_the_kinds_apart() {
     let found = reference(&stored, None).expect("a reference");
     assert_ne!(found, Reference::private("own"));
     assert_eq!(found.to_string(), "NamespacedCloudProfile \"own\"");
-    assert_eq!(reference_fields(&found), (stored.cloud_profile.clone().expect("a reference"), None));
+    assert_eq!(ReferenceFields::desired(&found, &stored, None), ReferenceFields::of(&stored));
     for kind in PrivateKind::ALL {
         for old in [None, Some(&stored)] {
             let error = reference(&uses(kind.as_str(), &found.name), old).expect_err("an invalid name");

@@ -2,7 +2,7 @@
 
 use allotment_core::catalog::{
     Reference, VersionKey, check_switch, check_switch_usage, check_usage, last_matching_versions, offers, reference,
-    reference_fields, used_kubernetes,
+    used_kubernetes,
 };
 use allotment_machinery::field::FieldError;
 
@@ -57,7 +57,6 @@ fn resolves_reference_from_either_field() {
             _ => panic!("{old:?} {new}: {found:?}"),
         }
     }
-    assert_eq!((reference_fields(&a).1, reference_fields(&p).1), (Some("a".to_owned()), None));
 }
 
 #[test]

@@ -182,8 +182,8 @@ fn reports_field_cause_and_fix() {
             "spec.machineImages[i].updateStrategy: Unsupported value: \"never\": supported values: \"major\", \"minor\", \"patch\"",
             "spec.machineImages[i].versions[latest].version: Invalid value: \"latest\": must be a version, such as \
              \"15.4\" or \"15.4.20220818\", with an optional pre-release or build suffix",
-            "spec.machineImages[i].versions[1].classification: Unsupported value: \"old\": supported values: \"deprecated\", \
-             \"preview\", \"supported\"",
+            "spec.machineImages[i].versions[1].classification: Unsupported value: \"old\": supported values: \"unavailable\", \
+             \"preview\", \"supported\", \"deprecated\", \"expired\"",
             "spec.machineImages[i].versions[1].architectures[1]: Duplicate value: \"amd64\"",
             "spec.machineImages[i].versions[1].cri[1].name: Duplicate value: \"c\": must be unique: remove one of \
              the entries",

@@ -61,10 +61,27 @@ fn each_filter_has_its_reason() {
 }
 
 #[test]
+fn scheduler_keeps_to_the_provider_of_the_shoot() {
+    let mut snapshot = platform();
+    snapshot.set_profile("central", Some(decode(json!({"providerTypes": ["*"]}))));
+    add_seed(&mut snapshot, "a", &json!({"spec": {"provider": {"type": "gcp"}}}));
+    let plain = shoot("team", "s", &json!({}));
+    let testing = shoot("team", "s", &json!({"purpose": "testing"}));
+    assert_eq!(place(&snapshot, &plain).map_err(|refusal| refusal.reason), Err(ProviderMismatch));
+
+    snapshot.config.strategy = Strategy::MinimalDistance;
+    assert_eq!(place(&snapshot, &plain).ok(), Some("a"));
+    assert_eq!(place(&snapshot, &testing).ok(), None);
+    add_seed(&mut snapshot, "b", &in_region("eu-west-2"));
+    assert_eq!(place(&snapshot, &plain).ok(), Some("b"));
+}
+
+#[test]
 fn root_profile_selects_seeds_and_provider_types() {
     let mut snapshot = with_seeds(&["x"]);
     add_seed(&mut snapshot, "y", &json!({"spec": {"provider": {"type": "gcp"}}}));
     snapshot.set_parent(&ObjectKey::new("team", "own"), Some("central".to_owned()));
+    snapshot.config.strategy = Strategy::MinimalDistance;
     let shoot = shoot("team", "s", &json!({"cloudProfile": {"kind": "PrivateCloudProfile", "name": "own"}}));
     for (selector, expected) in [
         (json!({"providerTypes": ["gcp"]}), "y"),

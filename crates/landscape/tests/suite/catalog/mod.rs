@@ -145,7 +145,7 @@ async fn preserves_unknown_fields() {
     let spec = created.at(&["spec"]).expect("a spec").to_string();
     assert_eq!(spec.matches(normalized).count(), 1, "{spec}");
     let access = format!(
-        r#"{{"apiVersion":"core.gardener.cloud/v1beta1","kind":"Shoot","metadata":{{"name":"s"}},"spec":{{"cloudProfileName":"central","odd":{odd},"provider":{{"type":"local"}}}}}}"#
+        r#"{{"apiVersion":"core.gardener.cloud/v1beta1","kind":"Shoot","metadata":{{"name":"s"}},"spec":{{"cloudProfile":{{"name":"central"}},"odd":{odd},"provider":{{"type":"local"}}}}}}"#
     );
     let shoot = fixture.request_raw("admin", "POST", &collection("team", "shoots"), access.as_bytes()).await.accepted();
     assert!(shoot.text.contains(normalized), "{}", shoot.text);
