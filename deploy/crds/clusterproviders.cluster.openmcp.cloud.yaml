@@ -241,6 +241,14 @@ spec:
                       required:
                       - name
                       type: object
+                    seedLabels:
+                      description: The labels of each Seed that a Shoot of the profile can get in another garden. Only the provider `gardener` sets it.
+                      items:
+                        additionalProperties:
+                          type: string
+                        type: object
+                      maxItems: 64
+                      type: array
                     supportedTraits:
                       description: Traits of the profile's clusters.
                       items:

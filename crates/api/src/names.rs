@@ -146,7 +146,7 @@ pub const HANDLED_MOVE: &str = "cluster.openmcp.cloud/handled-move";
 /// Annotation on a virtual Cluster: the time of the last takeover after which the other hosts have let go of it.
 pub const TAKEOVER_CHECKED: &str = "virtual.allotment.dev/takeover-checked";
 /// ClusterRequest annotation in which admission repeats a changed `spec.kubernetes.version`. A version that an earlier
-/// release accepted without effect lacks it, and causes no upgrade.
+/// release accepted without effect lacks it, and causes no upgrade. On a Cluster, it marks a rejected version as the request's.
 pub const UPGRADE_TO: &str = "allotment.dev/upgrade-to";
 /// Label on an object in a logical cluster whose status is simulated.
 pub const SIMULATED: &str = "allotment.dev/simulated";

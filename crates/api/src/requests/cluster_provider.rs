@@ -1,5 +1,7 @@
 //! ClusterProvider: a provisioner of clusters and the profiles that it publishes.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, LabelSelector, Time};
 use kube::CustomResource;
 use schemars::JsonSchema;
@@ -138,6 +140,11 @@ pub struct Profile {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]
     pub version_hint: Option<String>,
+    /// The labels of each Seed that a Shoot of the profile can get in another garden. Only the provider `gardener` sets
+    /// it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub seed_labels: Vec<BTreeMap<String, String>>,
 }
 
 /// An OpenID Connect issuer that clusters trust, with its username mapping.

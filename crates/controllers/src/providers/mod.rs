@@ -34,6 +34,7 @@ pub use crate::requests::snapshot_volumes::{SnapshotHosts, VolumeStep};
 pub(crate) use configs::ConfigController;
 pub(crate) use connection::probe_cluster;
 pub use external::{Deployments, ExternalProviders, NoopRunner, RunSpec, Runner, StateCallback};
+pub use gardener::{ShootUpgradeError, check_shoot_upgrade};
 pub use kubeconfig::untrusted_client;
 pub use nested::nested_admin_client;
 pub use registry::ProviderRegistry;

@@ -15,6 +15,11 @@ use std::collections::BTreeSet;
 use allotment_api::names::{self, PLANES_NAMESPACE, SYSTEM_NAMESPACE};
 use serde_json::{Value, json};
 
+/// The name of the platform's webhook configurations on an external API server.
+pub const WEBHOOK_CONFIGURATIONS: &str = "allotment";
+/// The webhook that keeps a provider to its own CRDs. It is installed when the first provider gets its Lease.
+pub const CRD_WEBHOOK: &str = "provider-crds.cluster.openmcp.cloud";
+
 /// Maximum number of Secrets that a provider can read. Further references are ignored.
 const MAX_SECRETS: usize = 256;
 /// Maximum depth at which a ProviderConfig's spec is searched for Secret references.

@@ -26,7 +26,7 @@ pub use existing::{
     decide_existing, decide_existing_removal, served_version,
 };
 pub use heartbeat::Heartbeat;
-pub use identity::{ExternalIdentity, named_secrets};
+pub use identity::{CRD_WEBHOOK, ExternalIdentity, WEBHOOK_CONFIGURATIONS, named_secrets};
 pub use kind::{
     FORCE_DELETE_TIMEOUT, Job, KindObserved, KindPlan, KindRemoval, create_arguments, decide_kind, decide_kind_removal,
     delete_arguments, error_summary, kind_cluster_config, kind_image, kind_retry_delay, kind_traits, kind_versions,

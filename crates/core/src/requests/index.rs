@@ -17,6 +17,7 @@ mod location_rule;
 mod object;
 mod open;
 mod parts;
+mod remote_seeds;
 mod teams;
 mod waiting;
 

@@ -407,7 +407,7 @@ impl RequestIndex {
         profile: &ProfileEntry,
     ) -> bool {
         match consumer {
-            Consumer::Request(namespace) => self.profile_allows(profile, namespace),
+            Consumer::Request(namespace) => self.profile_allows(profile, namespace, requirements.dedicated),
             Consumer::Pool => {
                 !self.is_limited(profile) || position(requirements, provider, &profile.profile.name) != usize::MAX
             }

@@ -122,18 +122,23 @@ pub(super) fn is_confirmed(request: &ClusterRequest) -> bool {
 /// Returns the write that starts an upgrade, or withdraws one that the garden has rejected.
 pub(super) fn start(index: &RequestIndex, request: &ClusterRequest, cluster: &Cluster) -> Option<Write> {
     let requested = requested_version(request).filter(|_| is_confirmed(request))?;
-    let version = match index.check_tenant_upgrade(cluster, requested).ok()? {
-        Some(target) => target,
-        // The tenant of a shared Cluster must not withdraw an operator's upgrade.
-        None if cluster.spec.dedicated == Some(true) && ShootReport::find_rejection(cluster).is_some() => {
-            running_version(cluster).to_owned()
-        }
-        None => return None,
-    };
-    if cluster.spec.kubernetes.version.as_ref() == Some(&version) {
-        return None;
-    }
+    let target = index.check_tenant_upgrade(cluster, requested).ok()?;
+    let desired = cluster.spec.kubernetes.version.as_deref();
+    let is_rejected = ShootReport::find_rejection(cluster).is_some();
+    let is_from_request = annotation(&cluster.metadata, UPGRADE_TO) == desired;
 
-    let patch = json!({"metadata": preconditions(&cluster.metadata), "spec": {"kubernetes": {"version": version}}});
+    let mut patch = json!({"metadata": preconditions(&cluster.metadata)});
+    match target {
+        Some(target) if desired != Some(&target) => patch["spec"] = json!({"kubernetes": {"version": target}}),
+        // The mark lets the request withdraw this upgrade, but never that of an operator.
+        Some(target) if is_rejected && !is_from_request => {
+            patch["metadata"]["annotations"] = json!({UPGRADE_TO: target});
+        }
+        None if is_rejected && is_from_request => {
+            patch["metadata"]["annotations"] = json!({UPGRADE_TO: null});
+            patch["spec"] = json!({"kubernetes": {"version": running_version(cluster)}});
+        }
+        Some(_) | None => return None,
+    }
     Some(Write::Patch { kind: Kind::Cluster, key: ObjectKey::of(&cluster.metadata), patch: Body::of(&patch) })
 }

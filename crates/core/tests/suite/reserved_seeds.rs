@@ -1,6 +1,7 @@
 //! Tests for requests whose Cluster is a Shoot on a reserved Seed.
 
 mod locations;
+mod remote_gardens;
 
 use std::sync::Arc;
 

@@ -40,3 +40,27 @@ fn provider_that_cannot_upgrade_is_named() {
     let (version, status) = edit(store, &json!({UPGRADE_TO: "1.36"}));
     assert!(version == "1.35.1" && status.contains("the provider local cannot upgrade"), "{status}");
 }
+
+#[test]
+fn request_withdraws_only_its_own_rejected_upgrade() {
+    for (is_from_request, expected) in [(true, "1.35.1"), (false, "1.36.3")] {
+        let mut store = landscape();
+        let (mut scheduler, mut names) = (Scheduler::default(), Names::default());
+        store.put(request("team", "dev", json!({"purposes": ["mcp"], "kubernetes": {"version": "1.35"}})));
+        converge(&mut store, &mut scheduler, &mut names);
+        store.provision();
+        let name =
+            store.all("Cluster").next().expect("a Cluster").1["metadata"]["name"].as_str().expect("text").to_owned();
+
+        let report = json!({"name": "s", "problem": "no", "rejectedVersion": "1.36.3"});
+        let rejected =
+            json!({"spec": {"kubernetes": {"version": "1.36.3"}}, "status": {"providerStatus": {"shoot": report}}});
+        store.edit("Cluster", "team", &name, &rejected);
+        for version in [if is_from_request { "1.36" } else { "1.35" }, "1.35"] {
+            let patch = json!({"metadata": {"annotations": {UPGRADE_TO: version}}, "spec": {"kubernetes": {"version": version}}});
+            store.edit("ClusterRequest", "team", "dev", &patch);
+            converge(&mut store, &mut scheduler, &mut names);
+        }
+        assert_eq!(store.get("Cluster", "team", &name).expect("a Cluster")["spec"]["kubernetes"]["version"], expected);
+    }
+}

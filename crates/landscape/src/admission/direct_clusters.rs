@@ -8,7 +8,7 @@ use allotment_admission::Denial;
 use allotment_api::hosts;
 use allotment_api::names::GROUP;
 use allotment_api::requests::{ClusterProvider, Profile};
-use allotment_api::tenancy::names::PROJECT_NAMESPACE_PREFIX;
+use allotment_api::tenancy::names::is_project_namespace;
 use allotment_api::traits::{ADMINISTRATORS_ONLY, LOCAL_NODES};
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
@@ -72,8 +72,7 @@ impl DirectClusters {
             Some(Err(cause)) => denial_error(Denial::Forbidden(format!("spec.clusterProviderRef: {cause}")), request),
             None => LookupError::NoClient.into(),
         };
-        let is_exempt =
-            !request.namespace.starts_with(PROJECT_NAMESPACE_PREFIX) && is_operator(&self.0, request).await?;
+        let is_exempt = !is_project_namespace(request.namespace) && is_operator(&self.0, request).await?;
         if is_exempt { Ok(Vec::new()) } else { Err(error) }
     }
 }

@@ -6,7 +6,7 @@ use allotment_admission::Denial;
 use allotment_admission::signed_texts::ACCESS_REQUESTS;
 use allotment_api::names::{CREATED_BY, GROUP, OWN_CLUSTERS_ONLY};
 use allotment_api::requests::ClusterRequest;
-use allotment_api::tenancy::names::{CREATOR, MANAGE_OWN, PROJECT_NAMESPACE_PREFIX};
+use allotment_api::tenancy::names::{CREATOR, MANAGE_OWN, is_project_namespace};
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_core::requests::DELETE_RELEASED;
@@ -27,9 +27,7 @@ pub(crate) struct OwnClusters(pub(crate) Arc<Context>);
 #[async_impl]
 impl InProcessAdmission for OwnClusters {
     fn covers(&self, group: &str, resource: &str, namespace: &str) -> bool {
-        group == GROUP
-            && matches!(resource, "clusterrequests" | ACCESS_REQUESTS)
-            && namespace.starts_with(PROJECT_NAMESPACE_PREFIX)
+        group == GROUP && matches!(resource, "clusterrequests" | ACCESS_REQUESTS) && is_project_namespace(namespace)
     }
 
     async fn mutate(&self, request: &mut AdmissionRequest<'_>) -> Result<Vec<String>, ApiError> {

@@ -7,7 +7,7 @@ use allotment_admission::Denial;
 use allotment_api::names::GROUP;
 use allotment_api::requests::ClusterRequest;
 use allotment_api::tenancy::Quota;
-use allotment_api::tenancy::names::{MODIFY_QUOTA, PROJECT_NAMESPACE_PREFIX};
+use allotment_api::tenancy::names::{MODIFY_QUOTA, is_project_namespace};
 use allotment_api::traits;
 use allotment_apiserver::server::{AdmissionGuard, AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::{ApiError, Cause};
@@ -81,7 +81,7 @@ impl TeamRequests {
     /// Returns the team and its limit, if the request is new and one applies.
     fn limit(&self, request: &AdmissionRequest<'_>) -> Option<(String, usize)> {
         let is_new = request.operation == AdmissionOperation::Create && !is_move(&self.context, request);
-        if !is_new || !request.namespace.starts_with(PROJECT_NAMESPACE_PREFIX) {
+        if !is_new || !is_project_namespace(request.namespace) {
             return None;
         }
         self.read(|index| {

@@ -9,6 +9,8 @@ use allotment_api::requests::Cluster;
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::ApiError;
 use allotment_controllers::cluster_id;
+use allotment_controllers::providers::check_shoot_upgrade;
+use allotment_core::providers::gardener::ShootReport;
 use allotment_core::requests::{RequestIndex, UpgradeError, Version, tenant_of};
 use allotment_fields::Fields as _;
 use allotment_framework::ObjectKey;
@@ -18,6 +20,7 @@ use allotment_macros::async_impl;
 
 use super::Context;
 use super::context::{caller, denial_error};
+use super::lookup::LookupError;
 use super::pod_deletions;
 use super::request_limits::{is_operator, writes_object};
 
@@ -122,6 +125,12 @@ impl Upgrades {
     ) -> Result<Vec<String>, ApiError> {
         let Some(target) = target else { return Ok(Vec::new()) };
         pod_deletions::check_upgrade(&self.0, request, cluster).await?;
+
+        // A real upgrade does not depend on the garden, because the provider repeats it until that accepts.
+        if request.dry_run && ShootReport::of(cluster).is_some() {
+            let platform = self.0.client().ok_or(LookupError::NoClient)?;
+            check_shoot_upgrade(platform, cluster, &target).await.map_err(|error| reject(request, &error))?;
+        }
         Ok(self.describe(request, cluster, &target).await)
     }
 

@@ -3,20 +3,23 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use allotment_api::catalog::SeedSelector;
 use allotment_api::gardener::{GardenerConfig, GardenerConfigSpec, PACKAGE};
 use allotment_api::reasons::CatalogReason;
 use allotment_api::requests::SupportedVersion;
 use allotment_core::agent::workers::workers;
 use allotment_core::providers::gardener::machines::{machine_seeds, template_spec};
-use allotment_core::providers::gardener::{CloudProfileSource, offered_versions};
+use allotment_core::providers::gardener::{CloudProfileSource, SeedLabels, candidate_seeds, offered_versions};
 use allotment_framework::{ConcurrencyKey, Next, ObjectKey, Reconcile, ReconcileError, is_not_found, redacted_error};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_macros::async_impl;
 use kube::ResourceExt;
+use serde::Deserialize as _;
+use serde_json::Value;
 
 use super::Gardener;
 use super::garden::{Address, Garden};
-use super::templates::Sample;
+use super::templates::{Sample, TemplateError};
 
 /// Interval for the platform's own API, and for a garden whose cloud profile cannot be read.
 const SHORT_PROBE_INTERVAL: Duration = Duration::from_secs(2);
@@ -27,6 +30,8 @@ const REMOTE_PROBE_INTERVAL: Duration = Duration::from_secs(30);
 pub(super) struct Offer {
     /// The versions that were last read. They are kept during an outage, so that the profiles are not withdrawn.
     pub(super) versions: Vec<SupportedVersion>,
+    /// The Seeds of another garden that the Shoots can get. They are kept too.
+    pub(super) seeds: Vec<SeedLabels>,
     pub(super) problem: Option<String>,
     /// Whether the garden gives nodes to the template's worker pools.
     pub(super) runs_workers: bool,
@@ -35,6 +40,15 @@ pub(super) struct Offer {
     garden: Option<Arc<Garden>>,
     /// The last samples that the garden has accepted. While they stay the same, the provider only reads.
     accepted: Vec<Sample>,
+}
+
+impl Offer {
+    fn publishes_same_as(&self, other: &Offer) -> bool {
+        self.versions == other.versions
+            && self.seeds == other.seeds
+            && self.problem == other.problem
+            && self.runs_workers == other.runs_workers
+    }
 }
 
 pub(super) struct GardenerConfigController(pub(super) Arc<Gardener>);
@@ -56,21 +70,16 @@ impl Reconcile for GardenerConfigController {
             return Ok(Next::Change);
         };
         let offer = offers.lock().ignore_poison().get(&key.name).cloned();
-        let mut offer = offer.unwrap_or_else(|| Offer {
-            versions: self.published_versions(&config).unwrap_or_default(),
-            ..Offer::default()
-        });
+        let mut offer = offer.or_else(|| self.published_offer(&config)).unwrap_or_default();
         let probed = self.probe(&config.spec, &mut offer).await;
         let is_slow = probed.is_ok() && config.spec.garden_kubeconfig_ref.is_some();
         offer.problem = match probed {
-            Ok(garden) => self.check_template(&config, &garden, &mut offer).await.err(),
+            Ok(garden) => self.check_template(&config, &garden, &mut offer).await.err().map(|it| it.to_string()),
             Err(problem) => Some(problem),
         };
         offer.runs_workers = self.runs_workers(&config.spec, &offer.versions);
         let old = offers.lock().ignore_poison().insert(key.name.clone(), offer.clone());
-        if old.is_none_or(|old| {
-            old.versions != offer.versions || old.problem != offer.problem || old.runs_workers != offer.runs_workers
-        }) {
+        if old.is_none_or(|old| !old.publishes_same_as(&offer)) {
             cache.queues.providers.add(ObjectKey::cluster_wide(&config.spec.provider_ref));
         }
         Ok(Next::After(if is_slow { REMOTE_PROBE_INTERVAL } else { SHORT_PROBE_INTERVAL }))
@@ -86,13 +95,17 @@ impl GardenerConfigController {
         (provider.spec.package == PACKAGE).then(|| config.clone())
     }
 
-    /// Returns the versions in the provider's status, which outlast a restart during an outage.
-    fn published_versions(&self, config: &GardenerConfig) -> Option<Vec<SupportedVersion>> {
+    /// Returns the versions and Seeds in the provider's status, which outlast a restart during an outage.
+    fn published_offer(&self, config: &GardenerConfig) -> Option<Offer> {
         let (state, name) = (self.0.cache.read(), config.name_any());
         let provider = state.providers.get(&ObjectKey::cluster_wide(&config.spec.provider_ref))?;
         let mut profiles = provider.status.as_ref()?.profiles.iter();
         let profile = profiles.find(|it| it.provider_config_ref.as_ref().is_some_and(|config| config.name == name))?;
-        Some(profile.supported_versions.clone())
+        Some(Offer {
+            versions: profile.supported_versions.clone(),
+            seeds: profile.seed_labels.clone(),
+            ..Offer::default()
+        })
     }
 
     fn runs_workers(&self, config: &GardenerConfigSpec, versions: &[SupportedVersion]) -> bool {
@@ -108,7 +121,12 @@ impl GardenerConfigController {
         workers(&template_spec(template)).iter().any(|worker| worker.minimum > Some(0)) && seeds.iter().any(can_run)
     }
 
-    async fn check_template(&self, config: &GardenerConfig, garden: &Garden, offer: &mut Offer) -> Result<(), String> {
+    async fn check_template(
+        &self,
+        config: &GardenerConfig,
+        garden: &Garden,
+        offer: &mut Offer,
+    ) -> Result<(), TemplateError> {
         let samples = self.0.render_samples(config, &offer.versions);
         if samples == offer.accepted {
             return Ok(());
@@ -120,7 +138,7 @@ impl GardenerConfigController {
         Ok(())
     }
 
-    /// Reads the versions, and returns the garden if it offers any.
+    /// Reads the versions and the Seeds, and returns the garden if it offers any.
     async fn probe(&self, config: &GardenerConfigSpec, offer: &mut Offer) -> Result<Arc<Garden>, String> {
         let CloudProfileSource { label, path, pointer, is_private } = CloudProfileSource::of(&config.shoot_template)?;
         let garden = self.0.gardens.connect(&Address::of(config)).await.map_err(|error| redacted_error(&error))??;
@@ -141,8 +159,11 @@ impl GardenerConfigController {
             }
             Err(error) => return Err(format!("cannot read {label} from the garden: {}", redacted_error(&error))),
         };
-        offer.versions =
-            profile.pointer(pointer).map(|spec| offered_versions(spec, self.0.env.now())).unwrap_or_default();
+        let spec = profile.pointer(pointer).unwrap_or(&Value::Null);
+        // The profiles must not appear without their Seeds, or a project with SeedBindings would be denied.
+        offer.seeds = read_seeds(config, &garden, spec).await?;
+        offer.versions = offered_versions(spec, self.0.env.now());
+
         let mut conditions = profile["status"]["conditions"].as_array().into_iter().flatten();
         offer.is_terminating = profile["metadata"]["deletionTimestamp"].is_string()
             || conditions.any(|condition| condition["reason"] == CatalogReason::ParentDeleting.as_str());
@@ -154,4 +175,15 @@ impl GardenerConfigController {
             false => Ok(garden),
         }
     }
+}
+
+/// Returns the Seeds that the template's Shoots can get in another garden. `profile` is the cloud profile's spec.
+async fn read_seeds(config: &GardenerConfigSpec, garden: &Garden, profile: &Value) -> Result<Vec<SeedLabels>, String> {
+    if garden.is_own() {
+        return Ok(Vec::new());
+    }
+    let seeds = garden.seeds().await;
+    let seeds = seeds.map_err(|error| format!("cannot list the garden's Seeds: {}", redacted_error(&error)))?;
+    let selector = SeedSelector::deserialize(&profile["seedSelector"]).unwrap_or_default();
+    Ok(candidate_seeds(&config.shoot_template, &selector, &seeds))
 }

@@ -7,14 +7,16 @@ use std::time::Duration;
 use allotment_api::catalog::{API_VERSION, DELETION_CONFIRMATION, Shoot};
 use allotment_api::gardener::{GardenKubeconfigRef, GardenerConfigSpec};
 use allotment_api::names::CLUSTER_UID;
+use allotment_api::placement::Seed;
 use allotment_framework::{ObjectKey, Queue, Synced, Tasks, Writer, run_watch, with_timeout};
 use allotment_machinery::sync::IgnorePoison;
 use http::header::CONTENT_TYPE;
 use k8s_openapi::ByteString;
 use kube::api::{
-    ApiResource, DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions, ValidationDirective,
+    ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams, Preconditions,
+    ValidationDirective,
 };
-use kube::core::PartialObjectMeta;
+use kube::core::{DeserializeGuard, PartialObjectMeta};
 use kube::runtime::watcher::Event;
 use kube::{Api, Client, ResourceExt};
 use serde::{Deserialize, Serialize};
@@ -47,13 +49,34 @@ pub(super) struct Garden {
     remote: Option<RemoteClient>,
     pub(super) namespace: String,
     shoots: Api<DynamicObject>,
-    watch: Tasks,
+    watch: Option<Tasks>,
 }
 
 impl Address {
     pub(super) fn of(config: &GardenerConfigSpec) -> Self {
         let namespace = config.shoot_template.metadata.namespace.clone();
         Address { kubeconfig: config.garden_kubeconfig_ref.clone(), namespace }
+    }
+
+    /// Returns a connection without a watch. It reuses a `known` client if the kubeconfig is the same. The inner error is a
+    /// message for users.
+    pub(super) async fn open(
+        &self,
+        platform: &Client,
+        known: Option<RemoteClient>,
+    ) -> kube::Result<Result<Garden, String>> {
+        let mut remote = None;
+        if let Some(GardenKubeconfigRef { namespace, name, key, .. }) = &self.kubeconfig {
+            let secret = KubeconfigSecret { namespace: namespace.as_deref(), name, key: key.as_deref() };
+            match secret.connect(platform, known).await? {
+                Ok(client) => remote = Some(client),
+                Err(message) => return Ok(Err(format!("spec.gardenKubeconfigRef: {message}"))),
+            }
+        }
+
+        let client = remote.as_ref().map_or(platform, |remote| &remote.client).clone();
+        let shoots = Api::namespaced_with(client, &self.namespace, &ApiResource::erase::<Shoot>(&()));
+        Ok(Ok(Garden { remote, namespace: self.namespace.clone(), shoots, watch: None }))
     }
 }
 
@@ -62,28 +85,24 @@ impl Gardens {
     pub(super) async fn connect(&self, address: &Address) -> kube::Result<Result<Arc<Garden>, String>> {
         let id = json!(address).to_string();
         let known = self.open.lock().ignore_poison().get(&id).and_then(Weak::upgrade);
-        let mut remote = None;
-        if let Some(GardenKubeconfigRef { namespace, name, key, .. }) = &address.kubeconfig {
-            let secret = KubeconfigSecret { namespace: namespace.as_deref(), name, key: key.as_deref() };
-            match secret.connect(&self.platform, known.as_ref().and_then(|known| known.remote.clone())).await? {
-                Ok(client) => remote = Some(client),
-                Err(message) => return Ok(Err(format!("spec.gardenKubeconfigRef: {message}"))),
-            }
-        }
-        let hash = |remote: &Option<RemoteClient>| remote.as_ref().map(|remote| remote.kubeconfig_hash);
+        let current = match address.open(&self.platform, known.and_then(|known| known.remote.clone())).await? {
+            Ok(garden) => garden,
+            Err(message) => return Ok(Err(message)),
+        };
+
+        let hash = |garden: &Garden| garden.remote.as_ref().map(|remote| remote.kubeconfig_hash);
         let mut open = self.open.lock().ignore_poison();
-        let known = open.get(&id).and_then(Weak::upgrade).filter(|known| hash(&known.remote) == hash(&remote));
-        let garden = known.unwrap_or_else(|| Arc::new(self.start(remote, &address.namespace)));
+        let known = open.get(&id).and_then(Weak::upgrade).filter(|known| hash(known) == hash(&current));
+        let garden = known.unwrap_or_else(|| Arc::new(self.with_watch(current)));
         open.retain(|_, garden| garden.strong_count() > 0);
         open.insert(id, Arc::downgrade(&garden));
         Ok(Ok(garden))
     }
 
-    fn start(&self, remote: Option<RemoteClient>, namespace: &str) -> Garden {
-        let client = remote.as_ref().map_or(&self.platform, |remote| &remote.client).clone();
+    fn with_watch(&self, mut garden: Garden) -> Garden {
         let watch = self.tasks.child();
         let clusters = self.clusters.clone();
-        let metadata = Api::<PartialObjectMeta<Shoot>>::namespaced(client.clone(), namespace);
+        let metadata = Api::<PartialObjectMeta<Shoot>>::namespaced(garden.client(), &garden.namespace);
         watch.spawn(run_watch(metadata, CLUSTER_UID, Synced::default(), move |event| {
             if let Event::Apply(shoot) | Event::InitApply(shoot) | Event::Delete(shoot) = event
                 && let Some(cluster) = shoot.annotations().get(CLUSTER).and_then(|text| ObjectKey::parse(text))
@@ -91,8 +110,8 @@ impl Gardens {
                 clusters.add(cluster);
             }
         }));
-        let shoots = Api::namespaced_with(client, namespace, &ApiResource::erase::<Shoot>(&()));
-        Garden { remote, namespace: namespace.to_owned(), shoots, watch }
+        garden.watch = Some(watch);
+        garden
     }
 }
 
@@ -101,15 +120,28 @@ impl Garden {
         self.remote.is_none()
     }
 
+    fn client(&self) -> Client {
+        self.shoots.clone().into_client()
+    }
+
+    /// Lists the Seeds. There are none if the provider may not read them.
+    pub(super) async fn seeds(&self) -> kube::Result<Vec<Seed>> {
+        let api = Api::<DeserializeGuard<Seed>>::all(self.client());
+        match with_timeout(api.list(&ListParams::default())).await {
+            Ok(list) => Ok(list.items.into_iter().filter_map(|seed| seed.0.ok()).collect()),
+            Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => Ok(Vec::new()),
+            Err(error) => Err(error),
+        }
+    }
+
     pub(super) async fn read(&self, path: &str) -> kube::Result<Value> {
         let request = http::Request::get(path).body(Vec::new()).map_err(kube::Error::HttpError)?;
-        with_timeout(self.shoots.clone().into_client().request(request)).await
+        with_timeout(self.client().request(request)).await
     }
 
     /// Returns whether the garden is known not to serve PrivateCloudProfiles. Only another Allotment does.
     pub(super) async fn lacks_private_profiles(&self) -> bool {
-        let client = self.shoots.clone().into_client();
-        let served = with_timeout(client.list_api_group_resources(API_VERSION)).await;
+        let served = with_timeout(self.client().list_api_group_resources(API_VERSION)).await;
         served.is_ok_and(|list| list.resources.iter().all(|resource| resource.kind != "PrivateCloudProfile"))
     }
 
@@ -127,7 +159,7 @@ impl Garden {
         let url = format!("{}?dryRun=All&fieldValidation={}", self.shoots.resource_url(), validation.as_str());
         let request = http::Request::post(url).header(CONTENT_TYPE, "application/json");
         let request = request.body(shoot.to_string().into_bytes()).map_err(kube::Error::HttpError)?;
-        with_timeout(self.shoots.clone().into_client().request_text(request)).await.map(drop)
+        with_timeout(self.client().request_text(request)).await.map(drop)
     }
 
     /// Asks whether the garden would accept a patch.
@@ -169,6 +201,8 @@ impl Garden {
 
 impl Drop for Garden {
     fn drop(&mut self) {
-        self.watch.stopping().cancel();
+        if let Some(watch) = &self.watch {
+            watch.stopping().cancel();
+        }
     }
 }

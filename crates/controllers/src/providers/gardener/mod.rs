@@ -4,9 +4,11 @@ mod configs;
 mod credentials;
 mod fault;
 mod garden;
+mod record;
 mod shoots;
 mod status;
 mod templates;
+mod upgrade_check;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -33,11 +35,12 @@ use self::credentials::CachedCredential;
 use self::fault::Fault;
 use self::garden::{Garden, Gardens};
 use self::shoots::Located;
+pub use self::upgrade_check::{ShootUpgradeError, check_shoot_upgrade};
 use super::{AdminAccess, ClusterContext, Config, Health, Offers, Provider, ProviderError, RemoteClient, Removal};
 use crate::agent::{self, AgentCache};
-use crate::area::Registry;
+use crate::area::{Executor, Registry};
 use crate::instance::CurrentInstance;
-use crate::requests::cache::RequestsCache;
+use crate::requests::cache::{RequestsCache, State};
 
 const FIELD_MANAGER: &str = "allot-gardener";
 /// Interval for reading a Shoot, in case its watch has missed a deletion.
@@ -48,6 +51,7 @@ const OUTAGE_INTERVAL: Duration = Duration::from_secs(15);
 /// The provider `builtin:gardener`.
 pub(super) struct Gardener {
     cache: Arc<RequestsCache>,
+    executor: Executor<State>,
     agent: Arc<AgentCache>,
     secrets: Api<Secret>,
     gardens: Gardens,
@@ -96,6 +100,7 @@ impl Gardener {
         let clusters = cache.queues.provisioning.clone();
         let provider = Arc::new(Gardener {
             cache: cache.clone(),
+            executor: Executor::new(platform.clone(), FIELD_MANAGER, cache.clone()),
             agent: agent::shared_cache(registry),
             secrets: Api::namespaced(platform.clone(), PLANES_NAMESPACE),
             gardens: Gardens { platform, tasks: registry.tasks.clone(), clusters, open: Mutex::default() },
@@ -181,7 +186,10 @@ impl Provider for Gardener {
             }
             // The profiles stay published, because access to their Clusters needs them.
             let max_clusters = if offer.is_terminating { Some(0) } else { config.spec.max_clusters };
-            by_name.extend([full, workerless].map(|it| (it.name.clone(), Profile { max_clusters, ..it })));
+            for profile in [full, workerless] {
+                let profile = Profile { max_clusters, seed_labels: offer.seeds.clone(), ..profile };
+                by_name.insert(profile.name.clone(), profile);
+            }
         }
         by_name.into_values().collect()
     }
@@ -211,7 +219,9 @@ impl Provider for Gardener {
 
     async fn ensure(&self, context: &ClusterContext) -> Result<Health, ProviderError> {
         let cluster = self.cluster(context)?;
-        let mut report = ShootReport { name: shoots::name(context), ..ShootReport::default() };
+        // The Shoot keeps its selector while the garden cannot be read.
+        let seed_requirements = ShootReport::of(&cluster).and_then(|report| report.seed_requirements);
+        let mut report = ShootReport { name: shoots::name(context), seed_requirements, ..ShootReport::default() };
         let mut resync = RESYNC_INTERVAL;
         let health = match self.ensure_shoot(context, &cluster, &mut report).await {
             Ok(health) => health,

@@ -1,11 +1,8 @@
 //! Creates, updates and deletes the Shoot of a Cluster.
-//!
-//! A record in `allot-planes` is written before the Shoot and deleted after it, so the Shoot is found even if its
-//! ProviderConfig changes or is deleted.
 
 use std::sync::Arc;
 
-use allotment_api::gardener::{ClusterConfig, GROUP, ShootTemplate};
+use allotment_api::gardener::{ClusterConfig, GROUP};
 use allotment_api::names::CLUSTER_UID;
 use allotment_api::placement::MACHINES_LABEL;
 use allotment_api::reasons::ClusterConditionReason as Reason;
@@ -13,40 +10,24 @@ use allotment_api::requests::Cluster;
 use allotment_core::agent::workers::{selected_source, selects_local_nodes};
 use allotment_core::providers::gardener::machines::template_spec;
 use allotment_core::providers::gardener::{
-    Placeholders, RetryPlan, ShootReport, decide_retry, failed_operation, keep_image_versions, render_shoot,
+    Placeholders, RetryPlan, SeedRequirements, ShootReport, decide_retry, failed_operation, render_shoot,
     shoot_removal, without_workers,
 };
 use allotment_core::requests::{LOCAL_NODES_DENIAL, SupportedVersions, Version, is_provisioned};
-use allotment_core::write::merge_diff;
 use allotment_framework::{ObjectKey, Writer, emit, is_conflict, new_event, with_timeout};
 use allotment_machinery::sync::IgnorePoison;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{DynamicObject, ValidationDirective};
 use kube::{Resource, ResourceExt};
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::fault::{Fault, unusable};
 use super::garden::{Address, Garden};
+use super::record::{Record, last_received, record_name, update_patch};
 use super::{FIELD_MANAGER, Gardener};
 use crate::contract::records;
 use crate::instance::FenceError;
 use crate::providers::{ClusterContext, Health, ProviderError, Removal};
-
-/// Shoot annotation: the digest of the last update that reached the Shoot.
-const LAST_UPDATE: &str = "gardener.cluster.openmcp.cloud/last-update";
-
-#[derive(Clone, Serialize, Deserialize)]
-struct Record {
-    garden: Address,
-    /// The template that the Shoot was created from.
-    template: ShootTemplate,
-    /// The Shoot as it was sent before `update`. Updates send only the difference, so they keep Gardener's own changes.
-    sent: Value,
-    /// The Shoot of the last update. It is recorded first, so it may never have reached the garden.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    update: Option<Value>,
-}
 
 /// A Cluster's record and what it points to.
 pub(super) struct Located {
@@ -58,7 +39,9 @@ pub(super) struct Located {
 
 impl Gardener {
     pub(super) async fn locate(&self, context: &ClusterContext) -> Result<Option<Located>, Fault> {
-        let Some(secret) = with_timeout(self.secrets.get_opt(&record_name(context))).await? else { return Ok(None) };
+        let Some(secret) = with_timeout(self.secrets.get_opt(&record_name(&context.uid))).await? else {
+            return Ok(None);
+        };
         let record: Record =
             records::decode(&secret).ok_or_else(|| Fault::Retry(records::invalid(&secret, "not a valid record")))?;
         let garden = self.connect(&record.garden).await?;
@@ -111,8 +94,18 @@ impl Gardener {
         let shoot = match &located {
             Some(located @ Located { shoot: Some(shoot), .. }) => {
                 self.track(context, &located.garden, shoot);
+                let stored = json!(shoot);
+                let has_requirements = located.record.seed_requirements.is_some();
+                report.seed_requirements = has_requirements.then(|| SeedRequirements::of_shoot(&stored));
                 self.maintain(context, cluster, located, shoot, report).await?;
-                json!(shoot)
+
+                // An upgrade that fails leaves the API server available, so the Cluster's health does not show it.
+                if is_provisioned(cluster)
+                    && let Some(message) = failed_operation(&stored)
+                {
+                    self.report_fault(cluster, Fault::Reported(Reason::Failed, message), report).await?;
+                }
+                stored
             }
             // A replacement would be empty, and would hide the loss from the Cluster's users.
             _ if context.going || is_provisioned(cluster) => {
@@ -136,17 +129,7 @@ impl Gardener {
         let retried = self.retry(context, &located.garden, shoot).await;
         let updated = self.update(context, cluster, located, shoot, report).await;
         for fault in [retried, updated].into_iter().filter_map(Result::err) {
-            let (reason, message) = fault.into_rejection()?;
-            self.warn(cluster, reason, &message).await?;
-            report.problem.get_or_insert(message);
-        }
-
-        // An upgrade that fails leaves the API server available, so the Cluster's health does not show it.
-        if is_provisioned(cluster)
-            && let Some(message) = failed_operation(&json!(shoot))
-        {
-            self.warn(cluster, Reason::Failed, &message).await?;
-            report.problem.get_or_insert(message);
+            self.report_fault(cluster, fault, report).await?;
         }
         Ok(())
     }
@@ -178,7 +161,7 @@ impl Gardener {
     }
 
     pub(super) async fn delete_record(&self, context: &ClusterContext) -> Result<(), ProviderError> {
-        match with_timeout(self.secrets.get_opt(&record_name(context))).await? {
+        match with_timeout(self.secrets.get_opt(&record_name(&context.uid))).await? {
             Some(secret) => records::delete(&self.secrets, &secret).await,
             None => Ok(()),
         }
@@ -198,8 +181,15 @@ impl Gardener {
         if selects_local_nodes(&template_spec(&template)) && !self.cache.read().may_start_local_nodes(cluster) {
             return Err(unusable(format!("profile {}: {LOCAL_NODES_DENIAL}", context.profile)));
         }
-        let sent = self.render(context, cluster, &template, &self.version(context, None)?)?;
-        let record = Record { garden: Address::of(&config.spec), template, sent, update: None };
+
+        // The platform's own scheduler reads the SeedBindings itself.
+        let seed_requirements = match config.spec.garden_kubeconfig_ref {
+            Some(_) => self.cache.read().index.seed_requirements_of_new_shoot(cluster).map_err(unusable)?,
+            None => None,
+        };
+        let garden = Address::of(&config.spec);
+        let mut record = Record { garden, template, seed_requirements, sent: Value::Null, update: None };
+        record.sent = self.render(context, cluster, &record, &self.version(context, None)?)?;
         let garden = self.connect(&record.garden).await?;
 
         // A record of a project that the provider cannot read would keep the Cluster from being deleted.
@@ -222,7 +212,7 @@ impl Gardener {
     ) -> Result<(), Fault> {
         let received = last_received(shoot, &record.sent, record.update.as_ref());
         let current = received["spec"]["kubernetes"]["version"].as_str().unwrap_or_default();
-        let render = |version: &str| self.render(context, cluster, &record.template, version);
+        let render = |version: &str| self.render(context, cluster, record, version);
 
         // A rejected upgrade must not hold back the other changes, so the garden checks it first.
         let check_upgrade = async {
@@ -237,9 +227,7 @@ impl Gardener {
         let version = match check_upgrade.await {
             Ok(version) => version,
             Err(fault) => {
-                let (reason, message) = fault.into_rejection()?;
-                self.warn(cluster, reason, &message).await?;
-                report.problem = Some(message);
+                self.report_fault(cluster, fault, report).await?;
                 report.rejected_version.clone_from(&cluster.spec.kubernetes.version);
                 current.to_owned()
             }
@@ -256,7 +244,7 @@ impl Gardener {
         &self,
         context: &ClusterContext,
         cluster: &Cluster,
-        template: &ShootTemplate,
+        Record { template, seed_requirements, .. }: &Record,
         version: &str,
     ) -> Result<Value, Fault> {
         let key = ObjectKey::of(&cluster.metadata);
@@ -270,6 +258,10 @@ impl Gardener {
             return Err(unusable(format!(
                 "spec.clusterConfigRef: only the ProviderConfig may select {MACHINES_LABEL}; remove that change"
             )));
+        }
+
+        if let Some(requirements) = seed_requirements {
+            requirements.impose_on(&mut shoot);
         }
         shoot["metadata"]["annotations"][records::CLUSTER] = json!(key.to_string());
         Ok(shoot)
@@ -306,9 +298,13 @@ impl Gardener {
         self.cache.read().cluster_configs.get(&key).cloned().ok_or_else(missing).map(Some)
     }
 
-    async fn warn(&self, cluster: &Cluster, reason: Reason, message: &str) -> kube::Result<()> {
-        let event = new_event(self.env.now(), cluster.object_ref(&()), "Warning", reason, message);
-        with_timeout(emit(&self.gardens.platform, &event)).await
+    /// Reports a fault that leaves the cluster usable, and returns any other. The report keeps the first one.
+    async fn report_fault(&self, cluster: &Cluster, fault: Fault, report: &mut ShootReport) -> Result<(), Fault> {
+        let (reason, message) = fault.into_rejection()?;
+        let event = new_event(self.env.now(), cluster.object_ref(&()), "Warning", reason, &message);
+        with_timeout(emit(&self.gardens.platform, &event)).await?;
+        report.problem.get_or_insert(message);
+        Ok(())
     }
 
     async fn connect(&self, address: &Address) -> Result<Arc<Garden>, Fault> {
@@ -321,55 +317,13 @@ impl Gardener {
         match old {
             Some(old) => writer.update(&self.secrets, old, &Secret { data, ..old.clone() }).await.map(drop),
             None => {
-                let metadata = records::metadata(record_name(context), context);
+                let metadata = records::metadata(record_name(&context.uid), context);
                 writer.create(&self.secrets, &Secret { metadata, data, ..Secret::default() }).await.map(drop)
             }
         }
     }
 }
 
-/// Returns `update` if it has reached the Shoot, and otherwise `sent`.
-fn last_received<'a>(shoot: &DynamicObject, sent: &'a Value, update: Option<&'a Value>) -> &'a Value {
-    update.filter(|update| shoot.annotations().get(LAST_UPDATE) == Some(&digest(update))).unwrap_or(sent)
-}
-
-/// Returns the patch from `received` to `desired`, which also marks the Shoot as having received it.
-fn update_patch(shoot: &DynamicObject, received: &Value, desired: &Value) -> Option<Value> {
-    let mut patch = merge_diff(received, desired)?;
-    keep_image_versions(&mut patch, received, &shoot.data);
-    patch["metadata"]["annotations"][LAST_UPDATE] = json!(digest(desired));
-    Some(patch)
-}
-
-fn digest(shoot: &Value) -> String {
-    allotment_pki::hex(&allotment_pki::sha256(shoot.to_string().as_bytes()))
-}
-
 pub(super) fn name(context: &ClusterContext) -> String {
     records::shoot_name_of(&context.uid)
-}
-
-fn record_name(context: &ClusterContext) -> String {
-    format!("gardener-{}", records::uid_hash(&context.uid))
-}
-
-#[cfg(test)]
-mod tests {
-    use allotment_core::write::merge_apply;
-
-    use super::*;
-
-    #[test]
-    fn reverts_an_interrupted_update_only_if_it_reached_the_shoot() {
-        let [sent, update] = ["testing", "production"].map(|it| json!({"metadata": {}, "spec": {"purpose": it}}));
-        let revert = |shoot: &Value| {
-            let shoot = serde_json::from_value(shoot.clone()).unwrap();
-            update_patch(&shoot, last_received(&shoot, &sent, Some(&update)), &sent)
-        };
-        let mut shoot = sent.clone();
-        assert_eq!(revert(&shoot), None);
-        let stored = serde_json::from_value(shoot.clone()).unwrap();
-        merge_apply(&mut shoot, &update_patch(&stored, &sent, &update).unwrap());
-        assert_eq!(revert(&shoot).unwrap()["spec"], sent["spec"]);
-    }
 }

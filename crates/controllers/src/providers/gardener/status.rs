@@ -7,7 +7,7 @@ use allotment_core::requests::is_provisioned;
 use allotment_framework::{ObjectKey, Operation, with_timeout};
 use serde_json::Value;
 
-use super::{FIELD_MANAGER, Gardener};
+use super::Gardener;
 use crate::providers::{ClusterContext, Health, Provider as _};
 
 impl Gardener {
@@ -37,11 +37,7 @@ impl Gardener {
         let Some(patch) = report.patch_for(cluster) else { return Ok(()) };
 
         let key = ObjectKey::of(&cluster.metadata);
-        let patch = Operation::PatchStatus(patch.into());
-        if let Some(cluster) = patch.send::<Cluster>(&self.gardens.platform, FIELD_MANAGER, &key).await? {
-            self.cache.apply_response(cluster);
-        }
-        Ok(())
+        self.executor.write::<Cluster>(&key, &Operation::PatchStatus(patch.into())).await.map(drop)
     }
 
     async fn probe_version(&self, context: &ClusterContext) -> Option<String> {

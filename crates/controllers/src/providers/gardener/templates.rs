@@ -25,6 +25,18 @@ pub(super) struct Sample {
     shoot: Value,
 }
 
+/// The reason why a template is not known to work, for administrators.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum TemplateError {
+    #[error(
+        "the garden rejects the Shoots of profile {profile} with Kubernetes {version}: {cause}; correct \
+         spec.shootTemplate"
+    )]
+    Rejected { profile: String, version: String, cause: String },
+    #[error("cannot check spec.shootTemplate with the garden: {0}")]
+    Unchecked(String),
+}
+
 impl Gardener {
     /// Returns a sample for each profile of a ProviderConfig, with the version that a request gets by default.
     pub(super) fn render_samples(&self, config: &GardenerConfig, versions: &[SupportedVersion]) -> Vec<Sample> {
@@ -54,19 +66,16 @@ impl Gardener {
 }
 
 impl Sample {
-    /// Creates the Shoot in a dry run. The error is a message for administrators.
-    pub(super) async fn check(&self, garden: &Garden) -> Result<(), String> {
-        let Sample { profile, version, shoot } = self;
-        match garden.check_create(shoot, ValidationDirective::Strict).await {
+    /// Creates the Shoot in a dry run.
+    pub(super) async fn check(&self, garden: &Garden) -> Result<(), TemplateError> {
+        match garden.check_create(&self.shoot, ValidationDirective::Strict).await {
             Ok(()) => Ok(()),
-            Err(kube::Error::Api(status)) => {
+            // Some of Gardener's admission plugins report an invalid Shoot with the code 500.
+            Err(kube::Error::Api(status)) if matches!(status.code, 400 | 403 | 404 | 422 | 500) => {
                 let cause = quote_garden(&status.message, &garden.namespace);
-                Err(format!(
-                    "the garden rejects the Shoots of profile {profile} with Kubernetes {version}: {cause}; correct \
-                     spec.shootTemplate"
-                ))
+                Err(TemplateError::Rejected { profile: self.profile.clone(), version: self.version.clone(), cause })
             }
-            Err(error) => Err(format!("cannot check spec.shootTemplate with the garden: {}", redacted_error(&error))),
+            Err(error) => Err(TemplateError::Unchecked(redacted_error(&error))),
         }
     }
 }

@@ -7,6 +7,7 @@ pub mod machines;
 mod profiles;
 mod report;
 mod retries;
+mod seeds;
 mod template;
 
 pub use health::{
@@ -15,4 +16,5 @@ pub use health::{
 pub use profiles::{CloudProfileSource, WORKERLESS_SUFFIX, offered_versions, profiles};
 pub use report::{ShootFault, ShootReport};
 pub use retries::{RetryPlan, decide_retry};
+pub use seeds::{SeedLabels, SeedRequirements, candidate_seeds};
 pub use template::{Placeholders, keep_image_versions, render_shoot, shoot_name, without_workers};

@@ -5,12 +5,13 @@ use allotment_api::requests::Cluster;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use super::SeedRequirements;
 use crate::conditions;
 
 const STATUS_KEY: &str = "shoot";
 
 /// The entry `shoot` of a Cluster's `status.providerStatus`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ShootReport {
     /// The Shoot's name, also before it exists.
@@ -19,6 +20,8 @@ pub struct ShootReport {
     pub problem: Option<String>,
     /// The Cluster's `spec.kubernetes.version`, if it has not reached the Shoot because of the problem.
     pub rejected_version: Option<String>,
+    /// The Shoot's `seedSelector`, if the provider has put the requester's SeedBindings there.
+    pub seed_requirements: Option<SeedRequirements>,
 }
 
 /// The reason why a Cluster with a Shoot is not usable.

@@ -98,11 +98,18 @@ impl RequestIndex {
     }
 
     /// Returns whether requests from the namespace can get a new Cluster of the profile.
-    pub(crate) fn profile_allows(&self, profile: &ProfileEntry, namespace: &str) -> bool {
-        self.restrictions_allow(profile, namespace) && self.profile_denial(profile, namespace).is_none()
+    pub(crate) fn profile_allows(&self, profile: &ProfileEntry, namespace: &str, is_dedicated: bool) -> bool {
+        if !self.restrictions_allow(profile, namespace) {
+            return false;
+        }
+        match self.profile_denial(profile, namespace) {
+            None => true,
+            Some(Violation::Unknown) if is_dedicated => self.seed_requirements(profile, namespace).is_some(),
+            Some(_) => false,
+        }
     }
 
-    /// Returns why the namespace cannot use the location of the profile's new Clusters.
+    /// Returns why the namespace cannot use the location of the profile's new Clusters, unless they get a `seedSelector`.
     pub(crate) fn profile_denial(&self, profile: &ProfileEntry, namespace: &str) -> Option<Violation> {
         self.violation(&profile.provider, &profile.profile.name, None, namespace)
     }
@@ -110,7 +117,15 @@ impl RequestIndex {
     /// Returns why the namespace cannot start to use the Cluster's location.
     pub(crate) fn cluster_denial(&self, cluster: &Cluster, namespace: &str) -> Option<Violation> {
         let reference = &cluster.spec.cluster_provider_ref;
-        self.violation(&reference.name, &reference.profile, Some(cluster), namespace)
+        let violation = self.violation(&reference.name, &reference.profile, Some(cluster), namespace);
+        if !matches!(violation, None | Some(Violation::Unknown)) || !self.is_restricted(namespace) {
+            return violation;
+        }
+        match self.selector_verdict(cluster, namespace) {
+            Some(true) => None,
+            Some(false) => Some(Violation::Outside),
+            None => violation,
+        }
     }
 
     /// Returns whether the namespace can use the location of any Cluster of a class.

@@ -41,7 +41,7 @@ impl RequestIndex {
         from: &str,
     ) -> Vec<Unmet> {
         let mut unmet = Vec::new();
-        if !self.profile_allows(profile, from) {
+        if !self.profile_allows(profile, from, requirements.dedicated) {
             unmet.push((FindingReason::NamespaceNotAllowed, from.to_owned()));
         }
         if !profile.ready {
@@ -133,21 +133,25 @@ impl RequestIndex {
         if self.publishes(name) {
             return None;
         }
-        let allowed = self.profiles.values().flat_map(BTreeMap::values).filter(|it| self.profile_allows(it, from));
+        let allowed =
+            self.profiles.values().flat_map(BTreeMap::values).filter(|it| self.profile_allows(it, from, true));
         let published = allowed.flat_map(|entry| &entry.profile.supported_traits).filter_map(|it| it.key());
         intended_trait(name, published.collect())
     }
 
     fn allowed_profiles(&self, requirements: &Aggregated, from: &str) -> impl Iterator<Item = &ProfileEntry> {
         let profiles = self.candidate_profiles(requirements).map(|(.., profile)| profile);
-        profiles.filter(move |profile| self.profile_allows(profile, from))
+        let is_dedicated = requirements.dedicated;
+        profiles.filter(move |profile| self.profile_allows(profile, from, is_dedicated))
     }
 
     /// Returns a message if a profile that does not allow the namespace matches better than all that do. It names
     /// neither the profile nor the namespaces that may use it, which belong to other teams.
     fn restriction_message(&self, requirements: &Aggregated, from: &str) -> Option<String> {
         let fit = |profile: &ProfileEntry| Fit::of(profile, requirements);
-        let denied = self.candidate_profiles(requirements).filter(|(.., profile)| !self.profile_allows(profile, from));
+        let denied = self
+            .candidate_profiles(requirements)
+            .filter(|(.., profile)| !self.profile_allows(profile, from, requirements.dedicated));
         let (.., profile) = denied.min_by_key(|(.., profile)| Reverse(fit(profile)))?;
         let best_allowed = self.allowed_profiles(requirements, from).map(fit).max();
         if best_allowed.is_some_and(|best| best >= fit(profile)) {
@@ -297,7 +301,7 @@ impl RequestIndex {
         for (provider, name, profile) in self.candidate_profiles(search.requirements) {
             let mut unmet = self.unmet_by_profile(provider, name, profile, search.requirements, search.from);
             unmet.extend(full.map(|purpose| (FindingReason::MaxClustersReached, purpose.to_owned())));
-            if is_requester && !self.profile_allows(profile, search.from) {
+            if is_requester && !self.profile_allows(profile, search.from, search.requirements.dedicated) {
                 candidates.add_hidden(unmet.len());
             } else {
                 candidates.add_profile(provider, name, unmet.len(), UnmetSource::Known(unmet));

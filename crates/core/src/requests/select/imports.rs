@@ -53,7 +53,7 @@ impl RequestIndex {
             let is_open = profile.ready && !self.is_cordoned(&profile.provider, &profile.profile.name);
             let is_alike = profile.supports_copies && profile.is_virtual == manifest.is_virtual;
             let is_offered = purposes.iter().any(|requirements| unmet_traits(profile, requirements).is_empty());
-            is_open && is_alike && is_offered && self.profile_allows(profile, namespace)
+            is_open && is_alike && is_offered && self.profile_allows(profile, namespace, true)
         };
         let mut profiles: Vec<&ProfileEntry> =
             self.profiles.values().flat_map(BTreeMap::values).filter(is_usable).collect();

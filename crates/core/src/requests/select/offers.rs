@@ -111,7 +111,7 @@ impl RequestIndex {
         let is_fixed = self.purpose_is_full(purpose).is_some_and(|(_, count)| count == 0 || !requirements.dedicated);
         let mut sources = self.existing_sources(purpose, requirements, from);
         if !is_fixed && self.purpose_needing_operator(request).is_none() {
-            sources.extend(self.new_sources(from));
+            sources.extend(self.new_sources(from, requirements.dedicated));
         }
         for source in &mut sources {
             source.versions.retain(|version| version.satisfies(requirements));
@@ -149,10 +149,12 @@ impl RequestIndex {
         offer
     }
 
-    fn new_sources(&self, from: &str) -> Vec<Source<'_>> {
+    fn new_sources(&self, from: &str, is_dedicated: bool) -> Vec<Source<'_>> {
         let mut sources = Vec::new();
         for (provider, profiles) in &self.profiles {
-            for profile in profiles.values().filter(|profile| profile.ready && self.profile_allows(profile, from)) {
+            for profile in
+                profiles.values().filter(|profile| profile.ready && self.profile_allows(profile, from, is_dedicated))
+            {
                 let current = profile.versions.current();
                 let versions =
                     current.map(|(parsed, text)| OfferedVersion { text, parsed: Some(Cow::Borrowed(parsed)) });
