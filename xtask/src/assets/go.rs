@@ -112,6 +112,7 @@ pub(crate) const GARDENER: Module = Module {
         ("gardener/apiserver", "github.com/gardener/gardener/cmd/gardener-apiserver"),
         ("gardener/scheduler", "github.com/gardener/gardener/cmd/gardener-scheduler"),
         ("gardener/controller-manager", "github.com/gardener/gardener/cmd/gardener-controller-manager"),
+        ("gardener/webhooks", "./webhooks"),
     ],
 };
 

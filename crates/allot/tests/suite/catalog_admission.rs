@@ -207,7 +207,7 @@ async fn shoot_accepts_both_profile_reference_fields() {
     );
     let (_, created) =
         accepted(&admin, "POST", &collection_path("team", "shoots"), &serde_json::from_str(&text).expect("JSON")).await;
-    assert_eq!(created["spec"]["cloudProfile"], json!({"kind": "CloudProfile", "name": "central"}));
+    assert_eq!(created["spec"]["cloudProfile"], json!(null));
     assert_eq!(created["spec"]["cloudProfileName"], "central");
     assert_eq!(created["spec"]["odd"]["b"], json!(1_099_511_627_776_i64));
     let inconsistent = json!({"spec": {"cloudProfileName": "other"}});
@@ -244,9 +244,8 @@ async fn managers_of_the_two_profile_reference_fields_conflict() {
         ("a", &legacy, true, Ok("central")),
         ("a", &private, false, Ok("mine")),
         ("a", &legacy, false, Ok("central")),
-        // Managers that agree share the reference.
-        ("b", &parent, false, Ok("central")),
-        ("b", &private, false, Err(409)),
+        // Only one field is stored, so even the same profile conflicts.
+        ("b", &parent, false, Err(409)),
         ("b", &private, true, Ok("mine")),
         // A manager that loses `cloudProfile` also loses `cloudProfileName`.
         ("a", &parent, true, Ok("central")),
@@ -257,7 +256,9 @@ async fn managers_of_the_two_profile_reference_fields_conflict() {
         manifest["spec"]["provider"] = json!({"type": "local"});
         let params = PatchParams { force, ..PatchParams::apply(manager) };
         let result = match shoots.patch("s", &params, &Patch::Apply(&manifest)).await {
-            Ok(shoot) => Ok(shoot.spec.cloud_profile.expect("a reference").name),
+            Ok(shoot) => {
+                Ok(shoot.spec.cloud_profile.map(|it| it.name).xor(shoot.spec.cloud_profile_name).expect("one field"))
+            }
             Err(kube::Error::Api(status)) => Err(status.code),
             Err(error) => panic!("step {step}: {error}"),
         };

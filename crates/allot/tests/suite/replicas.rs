@@ -230,7 +230,7 @@ async fn webhook_rules_cover_only_allotment_groups() {
             );
         }
     }
-    assert_eq!((resource_rules, provider_rules), (14, 3));
+    assert_eq!((resource_rules, provider_rules), (14, 2));
 }
 
 #[tokio::test]

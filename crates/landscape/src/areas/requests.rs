@@ -131,20 +131,20 @@ pub(crate) fn default_purposes() -> Result<Vec<Purpose>, LandscapeError> {
     Ok(manifests.into_iter().filter_map(|manifest| manifest.object.try_parse().ok()).collect())
 }
 
-/// Returns the webhook that restricts external providers' writes to CRDs, ProviderConfigs and Events.
-fn provider_webhooks(template: &ValidatingWebhook) -> Vec<ValidatingWebhook> {
-    let by_provider = MatchCondition {
+/// Returns the condition that matches the writes of external providers.
+pub(crate) fn by_provider() -> MatchCondition {
+    MatchCondition {
         name: format!("by-provider.{GROUP}"),
         expression: format!("request.userInfo.username.startsWith('{PROVIDER_USER_PREFIX}')"),
-    };
+    }
+}
+
+/// Returns the webhook that restricts external providers' writes to ProviderConfigs and Events.
+fn provider_webhooks(template: &ValidatingWebhook) -> Vec<ValidatingWebhook> {
     let providers = ValidatingWebhook {
         name: format!("providers.{GROUP}"),
-        rules: Some(vec![
-            write_rule(&["apiextensions.k8s.io"], &["customresourcedefinitions"]),
-            write_rule(&["*"], &["providerconfigs"]),
-            write_rule(&EVENT_GROUPS, &["events"]),
-        ]),
-        match_conditions: Some(vec![by_provider]),
+        rules: Some(vec![write_rule(&["*"], &["providerconfigs"]), write_rule(&EVENT_GROUPS, &["events"])]),
+        match_conditions: Some(vec![by_provider()]),
         ..template.clone()
     };
     vec![providers]

@@ -11,7 +11,7 @@ use crate::error::{LandscapeError, call_failed};
 use crate::install::disabled;
 use crate::install::manifests::Installer;
 use crate::migrations;
-use crate::webhook::{CaStore, Configurations, WebhookCa};
+use crate::webhook::{CaStore, Configurations, CrdWebhook, WebhookCa};
 
 impl ExternalLandscape {
     pub(super) fn installer(&self, client: &Client) -> Installer<'_> {
@@ -83,6 +83,7 @@ impl ExternalLandscape {
             bundle: &bundle,
             areas: &self.areas,
             disabled,
+            crd_webhook: CrdWebhook::observe(client).await?,
             is_initialized,
             is_takeover,
         };

@@ -9,7 +9,7 @@ use super::conflicts;
 use super::manifests::Installer;
 use crate::areas::{self, Area};
 use crate::error::{LandscapeError, call_failed};
-use crate::webhook::{CONFIGURATIONS, Configurations, LEADER_ANNOTATION, Paths, WebhookAddress};
+use crate::webhook::{CONFIGURATIONS, Configurations, CrdWebhook, LEADER_ANNOTATION, Paths, WebhookAddress};
 
 const FIELD_MANAGER: &str = "allot-bootstrap";
 /// The Service in deploy/controllers/deployment.yaml.
@@ -80,6 +80,7 @@ impl DestinationInstaller {
             bundle: "",
             areas: AREAS,
             disabled: &[],
+            crd_webhook: CrdWebhook::observe(&self.client).await?,
             is_initialized: false,
             is_takeover: true,
         };

@@ -1,14 +1,16 @@
-//! Watches the installed webhook configurations, CRDs, webhook CA and admission key.
+//! Watches the installed webhook configurations, CRDs, webhook CA and admission key, and for new providers.
 
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::time::Duration;
 
-use allotment_api::names::PLANES_NAMESPACE;
+use allotment_api::names::{PLANES_NAMESPACE, SYSTEM_NAMESPACE};
 use allotment_core::crds::EmbeddedCrd;
 use allotment_framework::{LogThrottle, log_failure, watch_events};
 use futures::stream::{self, BoxStream, SelectAll};
 use futures::{StreamExt, TryStreamExt};
 use k8s_openapi::api::admissionregistration::v1::{MutatingWebhookConfiguration, ValidatingWebhookConfiguration};
+use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::PartialObjectMeta;
@@ -18,7 +20,7 @@ use serde::de::DeserializeOwned;
 
 use crate::admission_key::KEY_SECRET;
 use crate::areas::Area;
-use crate::webhook::{CONFIGURATIONS, WEBHOOK_AUTHORITY};
+use crate::webhook::{CONFIGURATIONS, WEBHOOK_AUTHORITY, is_provider_lease};
 
 /// Delay after a watch error. Periodic reconciliation covers any missed events.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -48,7 +50,14 @@ pub(crate) fn changes(client: &Client, areas: &[Area]) -> Changes {
     let mutating = Api::<PartialObjectMeta<MutatingWebhookConfiguration>>::all(client.clone());
     let validating = Api::<PartialObjectMeta<ValidatingWebhookConfiguration>>::all(client.clone());
     let secrets = Api::<PartialObjectMeta<Secret>>::namespaced(client.clone(), PLANES_NAMESPACE);
+
+    // A provider renews its Lease all the time, and only its arrival changes the webhooks.
+    let leases = Api::<PartialObjectMeta<Lease>>::namespaced(client.clone(), SYSTEM_NAMESPACE);
+    let mut providers = BTreeSet::new();
+    let is_new_provider = move |name: String| is_provider_lease(&name) && providers.insert(name);
+
     Changes(stream::select_all([
+        watch_kind(leases, watcher::Config::default(), is_new_provider, &throttle),
         watch_kind(mutating, named(CONFIGURATIONS), |_| true, &throttle),
         watch_kind(validating, named(CONFIGURATIONS), |_| true, &throttle),
         watch_kind(secrets.clone(), named(WEBHOOK_AUTHORITY), |_| true, &throttle),
@@ -68,7 +77,7 @@ pub(crate) fn crd_changes(client: &Client, areas: &[Area], throttle: &LogThrottl
 fn watch_kind<K>(
     api: Api<PartialObjectMeta<K>>,
     config: watcher::Config,
-    is_relevant: impl Fn(String) -> bool + Send + 'static,
+    mut is_relevant: impl FnMut(String) -> bool + Send + 'static,
     throttle: &LogThrottle,
 ) -> BoxStream<'static, ()>
 where

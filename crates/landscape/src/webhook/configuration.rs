@@ -23,6 +23,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tracing::warn;
 
+use super::CrdWebhook;
 use crate::admission::signatures::is_local_node_resource;
 use crate::admission::signer::is_signed_resource;
 use crate::admission::{BundledRoles, DependentsAdmission};
@@ -45,7 +46,7 @@ const AKS_OPT_OUT_LABEL: &str = "admissions.enforcer/disabled";
 /// Label that keeps Gardener from setting a webhook's failure policy to `Ignore`, which would open its guard.
 const GARDENER_OPT_OUT_LABEL: &str = "remediation.webhook.shoot.gardener.cloud/exclude";
 /// Name of both configurations.
-pub(crate) const NAME: &str = "allotment";
+pub(crate) const NAME: &str = allotment_core::providers::WEBHOOK_CONFIGURATIONS;
 /// The webhook for the kinds of disabled areas, and its Service, which does not exist. The API server's error quotes both.
 const DISABLED_WEBHOOK: &str = "feature-is-disabled.cluster.openmcp.cloud";
 const DISABLED_SERVICE: &str = "enable-the-feature-to-write";
@@ -152,6 +153,7 @@ pub(crate) struct Configurations<'a> {
     pub(crate) areas: &'a [Area],
     /// The rules for the kinds that disabled areas have left behind.
     pub(crate) disabled: &'a [RuleWithOperations],
+    pub(crate) crd_webhook: CrdWebhook,
     /// Whether the landscape was installed before, in which case a missing configuration was deleted.
     pub(crate) is_initialized: bool,
     /// Whether an earlier leader wrote the stored configurations. It may have had another version or other areas.
@@ -219,7 +221,8 @@ impl Configurations<'_> {
     fn is_suspect(&self, stored: &DynamicObject, desired: &Value) -> bool {
         let before = stored.data.field("webhooks");
         let recorded = stored.annotations().get(DIGEST_ANNOTATION);
-        was_tampered(before, desired) && !(self.is_takeover && is_intact(before, recorded.map(String::as_str), desired))
+        let expects_change = self.is_takeover || self.crd_webhook == CrdWebhook::Missing;
+        was_tampered(before, desired) && !(expects_change && is_intact(before, recorded.map(String::as_str), desired))
     }
 
     fn mutating(&self, rules: Vec<RuleWithOperations>) -> MutatingWebhookConfiguration {
@@ -258,6 +261,7 @@ impl Configurations<'_> {
         };
         let mut webhooks = vec![webhook.clone()];
         webhooks.extend(self.areas.iter().flat_map(|area| (area.extra_webhooks)(&webhook)));
+        webhooks.extend(self.crd_webhook.render(&webhook));
         webhooks.push(BundledRoles::webhook(&webhook, &cluster_roles(self.areas)));
         webhooks.push(DependentsAdmission::webhook(&webhook));
         if let Some(path) = &self.paths.announce {

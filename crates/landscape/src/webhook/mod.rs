@@ -5,6 +5,7 @@ mod announcements;
 mod authenticator;
 mod ca;
 mod configuration;
+mod provider_crds;
 mod review;
 
 pub use announcements::{Announcements, HEAD_BYTES};
@@ -17,3 +18,4 @@ pub use review::{Route, Stage, Webhook};
 pub(crate) use authenticator::redacting_client;
 pub(crate) use ca::CaStore;
 pub(crate) use configuration::{Configurations, LEADER_ANNOTATION, NAME as CONFIGURATIONS, Paths};
+pub(crate) use provider_crds::{CrdWebhook, is_provider_lease};

@@ -9,6 +9,7 @@
 mod applied;
 mod configs;
 mod consents;
+mod crd_webhook;
 mod credentials;
 mod deployment;
 pub(crate) mod objects;
@@ -203,6 +204,9 @@ impl ExternalProviders {
         }
         if !(has_lease && self.applied.is_current(&self.client, &name, &desired).await?) {
             for object in &desired {
+                if object["kind"] == "ClusterRoleBinding" {
+                    crd_webhook::wait_until_installed(&self.client).await?;
+                }
                 objects::apply(&self.client, object).await?;
             }
             self.applied.insert(&name, desired);
