@@ -48,6 +48,7 @@ metadata: {name: extensions}
 spec:
   resources:
   - {kind: ControlPlane, type: lab}
+  - {kind: ControlPlane, type: other}
   - {kind: DNSRecord, type: lab}
   - {kind: Infrastructure, type: lab}
   - {kind: Worker, type: lab}
@@ -73,7 +74,7 @@ spec:
 ---
 apiVersion: core.gardener.cloud/v1beta1
 kind: Seed
-metadata: {name: lab}
+metadata: {name: lab, labels: {example.com/area: eu}}
 spec:
   provider: {type: lab, region: lab}
   ingress: {domain: ingress.lab.invalid, controller: {kind: nginx}}

@@ -1,19 +1,23 @@
 //! Tests the status and the messages when Gardener rejects a request, fails an operation or is unavailable.
 
+use std::process::Command;
+
 use allotment_api::requests::{Cluster, ClusterRequest};
+use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{Patch, PatchParams};
-use kube::{Api, ResourceExt as _};
+use kube::{Api, Client, ResourceExt as _};
 use serde_json::{Value, json};
 
-use super::garden::{CORE, Garden, PROJECT, ensure};
+use super::garden::{CORE, Garden, PROJECT, api, ensure, programs};
 use super::gardenlet::{self, Behavior};
 use super::{Platform, SHOOT, only_shoot, provider_objects};
 use crate::harness::{
-    LEADER_MESSAGE, Server, TestEnv, allot, client, eventually, external_only, kube_apiserver_in_soak, wait_for,
+    LEADER_MESSAGE, Server, TestEnv, allot, client, client_from, code, eventually, external_only,
+    kube_apiserver_in_soak, until, wait_for,
 };
 use crate::requests::is_ready;
 
-async fn start(behavior: Behavior) -> (Platform, Garden) {
+pub(super) async fn start(behavior: Behavior) -> (Platform, Garden) {
     kube_apiserver_in_soak!();
     let garden = Garden::start().await;
     garden.set_behavior(behavior);
@@ -50,7 +54,9 @@ async fn remove_cause(garden: &Garden) {
 
 async fn patch_shoot(garden: &Garden, patch: Value) {
     let name = only_shoot(garden).await.name_any();
-    let (shoots, params, is_status) = (garden.shoots(), PatchParams::default(), patch["status"].is_object());
+    let shoots = garden.shoots();
+    let params = PatchParams::default();
+    let is_status = patch["status"].is_object();
     let patch = Patch::Merge(patch);
     let patched = match is_status {
         true => shoots.patch_status(&name, &params, &patch).await,
@@ -67,12 +73,14 @@ async fn rejected_upgrade_says_why_and_can_be_withdrawn() {
     request(&platform, "--version 1.33");
     wait_until_ready(&platform).await;
 
+    platform.check("upgrade cluster dev --version 1.34 --dry-run", 0, "can run Kubernetes 1.34");
     garden.set_behavior(Behavior::Fail { minutes_ago: 0 });
     platform.check("upgrade cluster dev --version 1.34 --timeout 5s", 1, "");
     platform.sees("explain cluster dev", "upgrading from 1.33.4 to 1.34.3, but the last operation failed").await;
     remove_cause(&garden).await;
     platform.check("upgrade cluster dev --version 1.34", 0, "runs Kubernetes 1.34.3");
 
+    platform.check("upgrade cluster dev --version 1.35.4 --dry-run", 1, "spec.addons");
     platform.check("upgrade cluster dev --version 1.35.4", 1, "spec.addons");
     platform.check(
         "explain cluster dev",
@@ -185,6 +193,25 @@ async fn cluster_is_healthy_while_its_api_server_works() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "soak(slow): needs real Gardener"]
+async fn revocation_fails_while_the_provider_has_no_credential() {
+    let (platform, mut garden) = start(Behavior::Serve).await;
+    platform.check(&format!("create cluster dev {SHOOT} --static --timeout 3m --write-kubeconfig -"), 0, "Created");
+    let shared = platform.check("share cluster dev --with bob --role edit --static --write-kubeconfig -", 0, "Shared");
+    let shared = Api::<ConfigMap>::default_namespaced(client_from(&shared).await);
+    eventually(async || shared.list(&Default::default()).await).await;
+
+    // The restart loses the admin kubeconfig, and the garden cannot issue another.
+    garden.stop_apiserver().await;
+    let platform = Platform::of(platform.fixture.crash().await).await;
+    platform.check("share cluster dev --with bob --revoke --timeout 20s", 4, "still works");
+    assert_eq!(code(shared.list(&Default::default()).await), 200);
+
+    garden.start_apiserver().await;
+    until("the token ends", async || matches!(code(shared.list(&Default::default()).await), 401 | 403)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "soak(slow): needs real Gardener"]
 async fn landscape_moves_onto_a_shoot_without_workers() {
     check_bootstrap("cluster.openmcp.cloud/workerless").await;
 }
@@ -198,7 +225,8 @@ async fn landscape_moves_onto_a_shoot_with_workers() {
 async fn check_bootstrap(shape: &str) {
     external_only!("the platform moves to a kube-apiserver");
     let garden = Garden::start().await;
-    let (source, destination) = (TestEnv::new(), TestEnv::new());
+    let source = TestEnv::new();
+    let destination = TestEnv::new();
     let traits = ["infrastructure/vendor/lab", shape].map(|name| json!({"trait": name}));
     let request = json!({"apiVersion": "cluster.openmcp.cloud/v1alpha1", "kind": "ClusterRequest",
         "metadata": {"name": "platform", "namespace": "default"}, "spec": {"purposes": ["platform"], "traits": traits}});
@@ -219,6 +247,20 @@ async fn check_bootstrap(shape: &str) {
     controllers.wait_for_log(LEADER_MESSAGE).await;
 
     let admin = client(report["kubeconfig"].as_str().expect("a path").as_ref()).await;
-    let requests = Api::<ClusterRequest>::default_namespaced(admin);
+    let requests = Api::<ClusterRequest>::default_namespaced(admin.clone());
     wait_for(&requests, "platform", is_ready).await;
+    assert_eq!(find_problematic_webhooks(&admin).await, "");
+}
+
+/// Returns the platform's webhooks that would keep Gardener from hibernating or maintaining the Shoot.
+async fn find_problematic_webhooks(shoot: &Client) -> String {
+    let mut webhooks = Vec::new();
+    for kind in ["MutatingWebhookConfiguration", "ValidatingWebhookConfiguration"] {
+        let stored = api(shoot, "admissionregistration.k8s.io/v1", kind, None).get("allotment").await.expect(kind);
+        webhooks.extend(stored.data["webhooks"].as_array().expect("webhooks").clone());
+    }
+    let output = Command::new(programs().join("gardener/webhooks")).arg(json!(webhooks).to_string()).output();
+    let output = output.expect("the program is built");
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).expect("text")
 }

@@ -5,6 +5,7 @@ use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 
+use allotment_fields::Fields as _;
 use allotment_machinery::yaml;
 use allotment_testkit::kubernetes::{Kubernetes, Options};
 use allotment_testkit::ports;
@@ -12,7 +13,7 @@ use k8s_openapi::api::authentication::v1::TokenRequest;
 use k8s_openapi::api::core::v1::ServiceAccount;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, PostParams};
 use kube::config::{AuthInfo, Kubeconfig};
-use kube::{Api, Client, ResourceExt as _};
+use kube::{Api, Client};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
@@ -23,7 +24,7 @@ use crate::harness::{client_without_retries, eventually};
 
 pub(super) const CORE: &str = "core.gardener.cloud/v1beta1";
 pub(super) const PROJECT: &str = "garden-dev";
-const LANDSCAPE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/gardener/landscape.yaml");
+const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/gardener");
 /// The groups that Gardener's own programs read, without their suffix, and their versions.
 const APIS: [(&str, &str); 5] = [
     ("core", "v1beta1"),
@@ -37,7 +38,8 @@ pub(super) struct Garden {
     pub(super) admin: Client,
     behavior: Arc<Mutex<Behavior>>,
     gardenlet: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
-    controllers: Vec<Child>,
+    scheduler: Option<Child>,
+    controller_manager: Option<Child>,
     apiserver: Option<Child>,
     port: u16,
     kubernetes: Kubernetes,
@@ -54,7 +56,8 @@ impl Garden {
             admin: client_without_retries(&std::fs::read_to_string(kubernetes.kubeconfig()).expect("a file")).await,
             behavior: Arc::default(),
             gardenlet: None,
-            controllers: Vec::new(),
+            scheduler: None,
+            controller_manager: None,
             apiserver: None,
             port,
             kubernetes,
@@ -63,9 +66,10 @@ impl Garden {
 
         garden.register_apis().await;
         garden.start_apiserver().await;
-        garden.start_controllers();
-        for document in yaml::parse_stream(&std::fs::read_to_string(LANDSCAPE).expect("a file")).expect("YAML") {
-            ensure(&garden.admin, &serde_json::from_slice(&document.value.to_vec()).expect("JSON")).await;
+        garden.start_scheduler("SameRegion").await;
+        garden.start_controller_manager();
+        for object in read_documents("landscape.yaml") {
+            ensure(&garden.admin, &object).await;
         }
 
         garden.start_gardenlet();
@@ -95,6 +99,13 @@ impl Garden {
         text
     }
 
+    /// Returns the URLs of the writes that the project's ServiceAccount has sent, including dry runs.
+    pub(super) fn member_writes(&self) -> Vec<String> {
+        let log = std::fs::read_to_string(self.dir.path().join("audit.log")).expect("a log");
+        let events = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+        events.map(|event| event.text("requestURI").to_owned()).collect()
+    }
+
     pub(super) async fn stop_apiserver(&mut self) {
         self.apiserver.take().expect("it runs").kill().await.expect("it ends");
     }
@@ -108,6 +119,7 @@ impl Garden {
             "--tls-cert-file=kubernetes/server.crt".to_owned(),
             "--tls-private-key-file=kubernetes/server.key".to_owned(),
             "--cluster-identity=test".to_owned(),
+            "--feature-gates=VersionClassificationLifecycle=true".to_owned(),
         ];
         for flag in ["kubeconfig", "authentication-kubeconfig", "authorization-kubeconfig"] {
             flags.push(format!("--{flag}={}", kubeconfig.display()));
@@ -142,23 +154,32 @@ impl Garden {
         eventually(async || maps.get("extension-apiserver-authentication").await).await;
     }
 
-    fn start_controllers(&mut self) {
-        let connection = json!({"kubeconfig": self.kubernetes.kubeconfig()});
-        let scheduler = json!({"apiVersion": "scheduler.config.gardener.cloud/v1alpha1", "kind": "SchedulerConfiguration",
-            "clientConnection": connection});
-        // The stand-in misses heartbeats while it starts a Shoot's programs.
-        let manager = json!({"apiVersion": "controllermanager.config.gardener.cloud/v1alpha1",
-            "kind": "ControllerManagerConfiguration", "gardenClientConnection": connection,
-            "controllers": {"seed": {"monitorPeriod": "10m"}}});
-
-        for (program, mut config) in [("scheduler", scheduler), ("controller-manager", manager)] {
-            let [probes, metrics] =
-                ports::unused().expect("ports").map(|port| json!({"bindAddress": "127.0.0.1", "port": port}));
-            config["server"] = json!({"healthProbes": probes, "metrics": metrics});
-            config["leaderElection"] = json!({"leaderElect": false});
-            std::fs::write(self.dir.path().join(format!("{program}.json")), config.to_string()).expect("a file");
-            self.controllers.push(self.spawn(program, &[format!("--config={program}.json")]));
+    /// Starts the scheduler, in place of a running one.
+    pub(super) async fn start_scheduler(&mut self, strategy: &str) {
+        if let Some(mut running) = self.scheduler.take() {
+            running.kill().await.expect("it ends");
         }
+        let config = json!({"apiVersion": "scheduler.config.gardener.cloud/v1alpha1", "kind": "SchedulerConfiguration",
+            "clientConnection": {"kubeconfig": self.kubernetes.kubeconfig()},
+            "schedulers": {"shoot": {"concurrentSyncs": 5, "candidateDeterminationStrategy": strategy}}});
+        self.scheduler = Some(self.spawn_controller("scheduler", config));
+    }
+
+    fn start_controller_manager(&mut self) {
+        // The stand-in misses heartbeats while it starts a Shoot's programs.
+        let config = json!({"apiVersion": "controllermanager.config.gardener.cloud/v1alpha1",
+            "kind": "ControllerManagerConfiguration", "gardenClientConnection": {"kubeconfig": self.kubernetes.kubeconfig()},
+            "controllers": {"seed": {"monitorPeriod": "20m"}}});
+        self.controller_manager = Some(self.spawn_controller("controller-manager", config));
+    }
+
+    fn spawn_controller(&self, program: &str, mut config: Value) -> Child {
+        let [probes, metrics] =
+            ports::unused().expect("ports").map(|port| json!({"bindAddress": "127.0.0.1", "port": port}));
+        config["server"] = json!({"healthProbes": probes, "metrics": metrics});
+        config["leaderElection"] = json!({"leaderElect": false});
+        std::fs::write(self.dir.path().join(format!("{program}.json")), config.to_string()).expect("a file");
+        self.spawn(program, &[format!("--config={program}.json")])
     }
 
     /// The stand-in has its own thread, because a test blocks while a command runs.
@@ -204,7 +225,14 @@ impl Drop for Garden {
 /// Starts the kube-apiserver into which Gardener's is aggregated.
 async fn start_kubernetes(dir: &Path) -> Kubernetes {
     let proxy = SelfSigned::new(dir, "front-proxy");
+    let writes = json!({"level": "Metadata", "users": [format!("system:serviceaccount:{PROJECT}:allot")],
+        "verbs": ["create", "update", "patch", "delete"]});
+    let policy = json!({"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "omitStages": ["RequestReceived"], "rules": [writes]});
+    std::fs::write(dir.join("audit.json"), policy.to_string()).expect("a file");
+
     let flags = vec![
+        format!("--audit-policy-file={}", dir.join("audit.json").display()),
+        format!("--audit-log-path={}", dir.join("audit.log").display()),
         format!("--requestheader-client-ca-file={}", proxy.certificate.display()),
         format!("--proxy-client-cert-file={}", proxy.certificate.display()),
         format!("--proxy-client-key-file={}", proxy.key.display()),
@@ -236,6 +264,21 @@ impl SelfSigned {
     }
 }
 
+/// Returns the documents of a file in `tests/gardener`.
+pub(super) fn read_documents(name: &str) -> Vec<Value> {
+    let text = std::fs::read_to_string(Path::new(FILES).join(name)).expect("a file");
+    let documents = yaml::parse_stream(&text).expect("YAML");
+    documents.iter().map(|document| serde_json::from_slice(&document.value.to_vec()).expect("JSON")).collect()
+}
+
+/// Returns the Seed `lab` with another name, and without labels.
+pub(super) fn seed_manifest(name: &str) -> Value {
+    let mut seed = read_documents("landscape.yaml").into_iter().find(|it| it["kind"] == "Seed").expect("a Seed");
+    seed["metadata"] = json!({"name": name});
+    seed["spec"]["ingress"]["domain"] = json!(format!("ingress.{name}.invalid"));
+    seed
+}
+
 pub(super) fn programs() -> PathBuf {
     std::env::var_os("ALLOTMENT_KUBERNETES").expect("ALLOTMENT_KUBERNETES is set").into()
 }
@@ -249,11 +292,15 @@ pub(super) fn api(client: &Client, api_version: &str, kind: &str, namespace: Opt
     }
 }
 
+/// Returns the collection that an object belongs to.
+pub(super) fn api_of(client: &Client, object: &Value) -> Api<DynamicObject> {
+    api(client, object.text("apiVersion"), object.text("kind"), object["metadata"]["namespace"].as_str())
+}
+
 /// Creates an object unless it exists. It retries, because Gardener's admission reads the object's references from caches.
 pub(super) async fn ensure(client: &Client, object: &Value) {
+    let api = api_of(client, object);
     let object: DynamicObject = serde_json::from_value(object.clone()).expect("an object");
-    let types = object.types.clone().expect("a kind");
-    let api = api(client, &types.api_version, &types.kind, object.namespace().as_deref());
     eventually(async || match api.create(&PostParams::default(), &object).await {
         Err(kube::Error::Api(status)) if status.code == 409 => Ok(()),
         created => created.map(drop),

@@ -82,7 +82,7 @@ impl Gardenlet {
 
     async fn poll(&mut self, behavior: Behavior) -> kube::Result<()> {
         if self.next_heartbeat <= Instant::now() {
-            self.send_heartbeat().await?;
+            send_heartbeat(&self.garden, SEED).await?;
             self.next_heartbeat = Instant::now() + HEARTBEAT_INTERVAL;
         }
         let own = ListParams::default().fields(&format!("spec.seedName={SEED}"));
@@ -90,19 +90,6 @@ impl Gardenlet {
             self.reconcile(&json!(shoot), behavior).await?;
         }
         Ok(())
-    }
-
-    async fn send_heartbeat(&self) -> kube::Result<()> {
-        let spec = json!({"holderIdentity": SEED, "renewTime": format!("{:.6}", Timestamp::now())});
-        let lease =
-            json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": SEED}, "spec": spec});
-        let leases = api(&self.garden, "coordination.k8s.io/v1", "Lease", Some("gardener-system-seed-lease"));
-        leases.patch(SEED, &PatchParams::apply("gardenlet").force(), &Patch::Apply(lease)).await?;
-
-        let status = json!({"lastOperation": operation("Reconcile", "Succeeded", "", Timestamp::now()),
-            "conditions": [condition("GardenletReady", "True")]});
-        let seeds = api(&self.garden, CORE, "Seed", None);
-        seeds.patch_status(SEED, &PatchParams::default(), &Patch::Merge(json!({"status": status}))).await.map(drop)
     }
 
     async fn reconcile(&mut self, shoot: &Value, behavior: Behavior) -> kube::Result<()> {
@@ -225,6 +212,20 @@ impl Gardenlet {
     fn shoots(&self) -> Api<DynamicObject> {
         api(&self.garden, CORE, "Shoot", Some(PROJECT))
     }
+}
+
+/// Reports that a Seed is ready.
+pub(super) async fn send_heartbeat(garden: &Client, seed: &str) -> kube::Result<()> {
+    let spec = json!({"holderIdentity": seed, "renewTime": format!("{:.6}", Timestamp::now())});
+    let lease =
+        json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": seed}, "spec": spec});
+    let leases = api(garden, "coordination.k8s.io/v1", "Lease", Some("gardener-system-seed-lease"));
+    leases.patch(seed, &PatchParams::apply("gardenlet").force(), &Patch::Apply(lease)).await?;
+
+    let status = json!({"lastOperation": operation("Reconcile", "Succeeded", "", Timestamp::now()),
+            "conditions": [condition("GardenletReady", "True")]});
+    let seeds = api(garden, CORE, "Seed", None);
+    seeds.patch_status(seed, &PatchParams::default(), &Patch::Merge(json!({"status": status}))).await.map(drop)
 }
 
 /// Makes `dir` hold etcd and the programs of a version of Kubernetes, and returns it.
