@@ -53,12 +53,28 @@ pub fn candidate_seeds(template: &ShootTemplate, profile: &SeedSelector, seeds: 
 impl SeedRequirements {
     /// Returns what a project's bindings require, if one selector can say it and one of the `seeds` meets it.
     pub(crate) fn of_bindings(sources: &Sources<'_>, seeds: &[SeedLabels]) -> Option<Self> {
-        let mut all = Vec::new();
+        let mut all = SeedRequirements(Vec::new());
         for source in sources.iter() {
-            for requirement in union(&alternatives(source))? {
-                if !all.contains(&requirement) {
-                    all.push(requirement);
-                }
+            all = all.narrowed_by(source, seeds)?;
+        }
+        (!all.0.is_empty()).then_some(all)
+    }
+
+    /// Like [`Self::of_bindings`], but leaves out the sources that a selector cannot say. Otherwise a member's own
+    /// bindings would remove a locked one from the selector.
+    pub(crate) fn of_some_bindings(sources: &Sources<'_>, seeds: &[SeedLabels]) -> Option<Self> {
+        let mut all = SeedRequirements(Vec::new());
+        for source in sources.iter() {
+            all = all.narrowed_by(source, seeds).unwrap_or(all);
+        }
+        (!all.0.is_empty()).then_some(all)
+    }
+
+    fn narrowed_by(&self, source: &Source<'_>, seeds: &[SeedLabels]) -> Option<Self> {
+        let mut all = self.0.clone();
+        for requirement in union(&alternatives(source))? {
+            if !all.contains(&requirement) {
+                all.push(requirement);
             }
         }
 
@@ -66,7 +82,7 @@ impl SeedRequirements {
         let meets_all = |labels: &SeedLabels| {
             all.iter().all(|requirement| labels.get(&requirement.key).is_some_and(|it| is_met(requirement, Some(it))))
         };
-        (!all.is_empty() && seeds.iter().any(meets_all)).then_some(SeedRequirements(all))
+        seeds.iter().any(meets_all).then_some(SeedRequirements(all))
     }
 
     /// Returns the requirements that Gardener enforces for a Shoot. It ignores the Shoot's `providerTypes`.

@@ -194,8 +194,8 @@ impl RequestIndex {
                  purposes -n {namespace}` offers, or ask an operator for one in an allowed location"
             ),
             Violation::Unknown => format!(
-                "{subject} has no known location, and {bindings} require one; ask an operator to give its \
-                 ProviderConfig or ClusterProvider the labels that they select"
+                "{subject} has no known location, and {bindings} require one; ask an operator to state its \
+                 location in the labels of its ProviderConfig or ClusterProvider"
             ),
             Violation::PlatformOutside => format!(
                 "{subject} keeps its API and its Secrets in the platform, which is outside the locations that \
@@ -350,7 +350,7 @@ impl RequestIndex {
     }
 
     /// Returns the namespace of a Cluster that was created manually in a project.
-    fn creating_project<'a>(&self, cluster: &'a Cluster) -> Option<&'a str> {
+    pub(super) fn creating_project<'a>(&self, cluster: &'a Cluster) -> Option<&'a str> {
         let namespace = cluster.metadata.namespace.as_deref().filter(|_| cluster.spec.deletion_policy.is_none());
         namespace.filter(|namespace| self.garden.policy.project_of(namespace).is_some())
     }

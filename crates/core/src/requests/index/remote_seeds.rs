@@ -14,13 +14,23 @@ impl RequestIndex {
     /// # Errors
     /// Returns the cause and the fix if neither a selector nor the profile's labels keep the Shoot where it must be.
     pub fn seed_requirements_of_new_shoot(&self, cluster: &Cluster) -> Result<Option<SeedRequirements>, String> {
-        let Some(namespace) = requester(cluster) else { return Ok(None) };
-        if let Some(requirements) = self.profile_of(cluster).and_then(|it| self.seed_requirements(it, namespace)) {
+        let Some(namespace) = requester(cluster).or_else(|| self.creating_project(cluster)) else { return Ok(None) };
+        let Some(profile) = self.profile_of(cluster) else {
+            return self.check_profile_labels(cluster).map(|()| None);
+        };
+        if let Some(requirements) = self.seed_requirements(profile, namespace) {
             return Ok(Some(requirements));
         }
 
+        self.check_profile_labels(cluster)?;
+        Ok(SeedRequirements::of_some_bindings(&self.placement().sources(namespace), &profile.profile.seed_labels))
+    }
+
+    /// Admission has checked a Cluster that was created manually.
+    fn check_profile_labels(&self, cluster: &Cluster) -> Result<(), String> {
+        let Some(namespace) = requester(cluster) else { return Ok(()) };
         let reference = &cluster.spec.cluster_provider_ref;
-        self.check_location(&reference.name, &reference.profile, namespace).map(|()| None)
+        self.check_location(&reference.name, &reference.profile, namespace)
     }
 
     /// Returns what a new dedicated Shoot of the profile would require for the namespace.

@@ -85,6 +85,22 @@ fn shared_cluster_and_contrary_labels_get_no_selector() {
 }
 
 #[test]
+fn own_bindings_do_not_remove_a_locked_one_from_the_selector() {
+    let eu = labels(&json!({"area": "eu"}));
+    let mut fixture = Fixture::remote(json!({"dedicated": true}), &[eu.clone(), labels(&json!({"tier": "gold"}))]);
+    let locked = decode(json!({"metadata": {"annotations": {"allotment.dev/locked": "true"}}, "seedSelector": eu}));
+    let key = ObjectKey::new("garden-blog", "locked");
+    fixture.scheduler.index.update_placement(|policy| policy.set_binding(&key, Some(&locked)));
+    let location = json!({"metadata": {"labels": {"area": "eu", "tier": "gold"}}});
+    fixture.store.edit("ClusterProvider", "", "gardener", &location);
+    assert_eq!(fixture.request("blog"), "Success");
+
+    let mut shoot = json!({});
+    fixture.requirements().expect("a location").expect("a selector").impose_on(&mut shoot);
+    assert_eq!(shoot["spec"]["seedSelector"], eu);
+}
+
+#[test]
 fn shoot_is_not_created_if_its_binding_has_changed_to_an_unknown_place() {
     let mut fixture = Fixture::remote(json!({"dedicated": true}), &[labels(&json!({"area": "eu"}))]);
     fixture.request("blog");
