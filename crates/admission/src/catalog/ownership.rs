@@ -12,6 +12,16 @@ const KIND: &str = "spec.cloudProfile.kind";
 const NAME: &str = "spec.cloudProfile.name";
 const LEGACY: &str = "spec.cloudProfileName";
 
+/// Returns whether one field manager has written both fields, which therefore come from one manifest.
+pub(super) fn has_writer_of_both(shoot: &Value) -> bool {
+    let entries = shoot.at(&["metadata", "managedFields"]).and_then(Value::as_array);
+    entries
+        .into_iter()
+        .flatten()
+        .filter_map(|entry| entry.at(&["fieldsV1", "f:spec"]))
+        .any(|spec| spec.get("f:cloudProfileName").is_some() && spec.at(&["f:cloudProfile", "f:name"]).is_some())
+}
+
 /// Returns a Shoot's new field managers, or `None` if they are correct or undecodable. `reference` holds the values that
 /// admission is about to set.
 pub(super) fn desired_managers(shoot: &Value, reference: Option<&ReferenceFields>) -> Option<Managers> {

@@ -5,7 +5,7 @@ use allotment_api::catalog::{
 };
 use allotment_api::names::CLUSTER_UID;
 use allotment_api::placement::BINDING_SUBRESOURCE;
-use allotment_core::catalog::{FieldVerb, ReferenceFields, reference, removed_versions};
+use allotment_core::catalog::{FieldVerb, ReferenceFields, removed_versions};
 use allotment_machinery::field::{FieldError, Path};
 use allotment_machinery::json::Value;
 
@@ -229,7 +229,8 @@ impl<'a> ParsedRequest<'a> {
         if let Subject::Shoot(Ok(specs)) = &self.subject {
             // Validation reports an invalid reference later.
             let old = specs.old.as_ref();
-            let desired = reference(&specs.new, old).ok().map(|it| ReferenceFields::desired(&it, &specs.new, old));
+            let reference = shoot::desired_reference(&self.context, specs).ok();
+            let desired = reference.map(|it| ReferenceFields::desired(&it, &specs.new, old));
             changes.reference = desired.filter(|desired| *desired != ReferenceFields::of(&specs.new));
         }
         changes

@@ -15,6 +15,7 @@ use allotment_machinery::field::{FieldError, MAX_ERRORS, Path};
 use super::context::{RequestContext, Specs};
 use super::lookups::{Lookup, LookupResults};
 use super::maintenance;
+use super::ownership::has_writer_of_both;
 use crate::warnings::bounded;
 use crate::{Denial, Operation};
 
@@ -90,12 +91,25 @@ fn target<'a>(
     }
 }
 
+/// Resolves the profile that a write asks for.
+pub(super) fn desired_reference(
+    request: &RequestContext<'_>,
+    specs: &Specs<ShootSpec>,
+) -> Result<Reference, FieldError> {
+    // Only one field is stored, so each apply of a manifest with two different ones would switch to the other.
+    let adds_legacy = specs.old.as_ref().is_some_and(|old| old.cloud_profile_name.is_none());
+    if adds_legacy && specs.new.cloud_profile_name.is_some() && has_writer_of_both(request.write.object) {
+        reference(&specs.new, None)?;
+    }
+    reference(&specs.new, specs.old.as_ref())
+}
+
 pub(super) fn validate(
     request: &RequestContext<'_>,
     specs: &Specs<ShootSpec>,
     results: &LookupResults,
 ) -> Result<Vec<String>, Denial> {
-    let desired = reference(&specs.new, specs.old.as_ref()).map_err(|error| Denial::Invalid(vec![error]))?;
+    let desired = desired_reference(request, specs).map_err(|error| Denial::Invalid(vec![error]))?;
     let previous = previous(specs);
     let target = target(request, &desired, results);
     let mut errors = if previous.as_ref() == Some(&desired) {

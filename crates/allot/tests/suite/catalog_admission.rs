@@ -229,6 +229,7 @@ async fn managers_of_the_two_profile_reference_fields_conflict() {
     let legacy = json!({"cloudProfileName": "central"});
     let parent = json!({"cloudProfile": {"kind": "CloudProfile", "name": "central"}});
     let private = json!({"cloudProfile": {"kind": "PrivateCloudProfile", "name": "mine"}});
+    let both = json!({"cloudProfile": private["cloudProfile"], "cloudProfileName": "central"});
     // Manager, manifest, force, and the resulting profile or status code.
     let steps = [
         ("a", &legacy, false, Ok("central")),
@@ -250,6 +251,7 @@ async fn managers_of_the_two_profile_reference_fields_conflict() {
         // A manager that loses `cloudProfile` also loses `cloudProfileName`.
         ("a", &parent, true, Ok("central")),
         ("a", &private, false, Ok("mine")),
+        ("a", &both, false, Err(422)),
     ];
     for (step, (manager, spec, force, expected)) in steps.into_iter().enumerate() {
         let mut manifest = object("Shoot", "s", spec.clone());

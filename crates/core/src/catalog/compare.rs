@@ -9,6 +9,7 @@ use allotment_api::catalog::{
     MachineType, Other, Region, VolumeType, Zone,
 };
 use allotment_machinery::text::{join_and, truncate_with};
+use k8s_openapi::jiff::Timestamp;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
@@ -195,7 +196,12 @@ fn stages_before_expiry(lifecycle: Lifecycle<'_>) -> Vec<&LifecycleStage> {
 /// Returns whether a private entry omits or repeats the parent's stages. The stage `expired` is merged like a date.
 fn inherits_stages(parent: Lifecycle<'_>, private: Lifecycle<'_>) -> bool {
     let declared = stages_before_expiry(private);
-    declared.is_empty() || declared == stages_before_expiry(parent)
+    let inherited = stages_before_expiry(parent);
+    // A lifecycle needs a stage before `expired`, also if the parent has only a classification.
+    if let ([only], []) = (&declared[..], &inherited[..]) {
+        return only.start_time.is_none() && only.classification == parent.classification(Timestamp::MIN);
+    }
+    declared.is_empty() || declared == inherited
 }
 
 /// Returns whether two image versions have the same runtimes, in any order.

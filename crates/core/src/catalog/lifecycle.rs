@@ -70,6 +70,8 @@ pub(super) fn why_unusable(lifecycle: Lifecycle<'_>, now: Timestamp) -> Option<S
     }
     let expired = lifecycle.expires().filter(|date| has_passed(Some(date), now));
     Some(match (expired, lifecycle.available_from()) {
+        // The classification `expired` has no date.
+        (Some(date), _) if date.at() == Some(Timestamp::UNIX_EPOCH) => "is expired".to_owned(),
         (Some(date), _) => format!("expired on {date}"),
         (None, Some(date)) => format!("is unavailable until {date}"),
         (None, None) => "is unavailable".to_owned(),

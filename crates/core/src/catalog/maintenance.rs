@@ -21,12 +21,13 @@ use k8s_openapi::jiff::Timestamp;
 use self::expiration::Expiration;
 pub use self::forced::forced_updates;
 use self::images::{Pool, PoolImage};
-use self::notices::Outlook;
+use self::notices::{Hold, Outlook};
 pub use self::plan::{CONDITION_TYPES, ImageUpdate, MaintenancePlan, Notice, Update};
 pub use self::settings::{Settings, Window, lists_maintain, other_operations};
 use super::index::{CachedShoot, Catalog, IndexedCloudProfile, ProfileKey, is_annotation_true};
+use super::pools::MAX_SKEW;
 use super::render::{kubernetes_of, render};
-use super::usage::workers;
+use super::usage::{kubernetes_of_worker, workers};
 
 /// The fields of a Shoot that its maintenance reads.
 #[derive(Clone, Debug, PartialEq)]
@@ -35,6 +36,8 @@ pub struct Maintenance {
     /// Whether the control plane still runs another version.
     is_upgrading: bool,
     pools: Vec<Pool>,
+    /// The lowest minor version that a pool specifies for its kubelet.
+    oldest_kubelet: Option<u64>,
     settings: Settings,
     /// The window of the settings, or else the default one.
     window: Window,
@@ -127,6 +130,8 @@ impl Maintenance {
         let version = shoot.spec.kubernetes.as_ref().and_then(|it| it.version.clone()).unwrap_or_default();
         let running = shoot.status.as_ref().and_then(|status| status.kubernetes.as_ref()?.version.as_ref());
         let pools = workers(&shoot.spec).iter().enumerate().filter_map(|(index, worker)| Pool::of(index, worker));
+        let kubelets = workers(&shoot.spec).iter().filter_map(kubernetes_of_worker);
+        let oldest_kubelet = kubelets.filter_map(|text| Version::parse_short(text).ok()).map(|it| it.minor).min();
 
         let settings = Settings::of(&shoot.spec);
         let namespace = metadata.namespace.as_deref().unwrap_or_default();
@@ -148,6 +153,7 @@ impl Maintenance {
             is_upgrading: running.is_some_and(|running| *running != version),
             version,
             pools: pools.collect(),
+            oldest_kubelet,
             settings,
             window,
             operation,
@@ -231,7 +237,12 @@ impl Maintenance {
             let mut following = pools.iter().filter(|planned| planned.found.pool.kubelet.is_none());
             following.all(|planned| planned.found.supports(version, planned.update))
         };
-        let successor = kubernetes::successor(profile, current, now, fits_images);
+        let current_minor = Version::parse_short(&current.version).map(|it| it.minor).ok();
+        let fits_kubelets = |version: &Version| {
+            let is_too_new = self.oldest_kubelet.is_some_and(|oldest| version.minor > oldest.saturating_add(MAX_SKEW));
+            !is_too_new || Some(version.minor) == current_minor
+        };
+        let successor = kubernetes::successor(profile, current, now, |it| fits_images(it) && fits_kubelets(it));
         let expiration = Expiration::of(current.lifecycle(), now);
         plan.watch_current(current.lifecycle(), now);
         if allowed.kubernetes || expiration.is_some() {
@@ -240,9 +251,13 @@ impl Maintenance {
             }
         }
         if let Some(expiration) = expiration {
-            let is_held = successor.is_none() && kubernetes::successor(profile, current, now, |_| true).is_some();
+            let hold = if kubernetes::successor(profile, current, now, fits_kubelets).is_some() {
+                Some(Hold::Image)
+            } else {
+                kubernetes::successor(profile, current, now, |_| true).map(|_| Hold::Kubelet)
+            };
             let outlook = Outlook { expiration, successor, window: allowed.kubernetes.then_some(self.window) };
-            plan.notices.push(notices::kubernetes(&self.version, outlook, is_held));
+            plan.notices.push(notices::kubernetes(&self.version, outlook, hold));
         }
 
         let has_expired = expiration.is_some_and(|expiration| expiration.has_passed);

@@ -10,7 +10,7 @@ use super::compatibility::kubelet_version;
 use super::usage::{kubernetes, kubernetes_of_worker};
 
 /// The number of minor versions by which Kubernetes lets a kubelet lag behind the control plane.
-const MAX_SKEW: u64 = 3;
+pub(super) const MAX_SKEW: u64 = 3;
 
 /// A worker pool and its Shoot.
 #[derive(Clone, Copy)]

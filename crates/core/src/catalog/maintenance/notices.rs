@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use allotment_api::catalog::OPERATION_ANNOTATION;
 use allotment_api::reasons::{ConditionType, LifecycleCondition, LifecycleReason, MaintenanceReason};
 use allotment_machinery::text::join_truncated;
+use k8s_openapi::jiff::Timestamp;
 
 use super::expiration::Expiration;
 use super::images::Pool;
@@ -31,8 +32,15 @@ struct ImageState {
     text: String,
 }
 
-/// Describes the expiration of the Kubernetes version. `is_held` tells that only an image prevents a successor.
-pub(super) fn kubernetes(version: &str, outlook: Outlook<'_>, is_held: bool) -> Notice {
+/// What keeps a Shoot from the successor of its Kubernetes version.
+#[derive(Clone, Copy)]
+pub(super) enum Hold {
+    Image,
+    Kubelet,
+}
+
+/// Describes the expiration of the Kubernetes version. `hold` applies only if it has no successor.
+pub(super) fn kubernetes(version: &str, outlook: Outlook<'_>, hold: Option<Hold>) -> Notice {
     let type_ = LifecycleCondition::VersionExpired.as_str();
     let end = outlook.expiration.at;
     if !outlook.expiration.has_passed {
@@ -46,16 +54,22 @@ pub(super) fn kubernetes(version: &str, outlook: Outlook<'_>, is_held: bool) -> 
             format!("the platform upgrades the Shoot to {next} in its maintenance window, {window}")
         }
         (Some(next), None) => format!("set spec.kubernetes.version to {next}"),
-        (None, _) if is_held => {
-            "the kubeletVersionConstraint of a pool's machine image excludes the next versions; change both together"
-                .to_owned()
-        }
-        (None, _) => {
-            "the profile has no usable version of this or the next minor release; ask an administrator".to_owned()
-        }
+        (None, _) => explain_hold(hold).to_owned(),
     };
-    let message = format!("Kubernetes {version} expired at {end}; {fix}");
+    // The classification `expired` has no date.
+    let since = if end == Timestamp::UNIX_EPOCH { "is expired".to_owned() } else { format!("expired at {end}") };
+    let message = format!("Kubernetes {version} {since}; {fix}");
     Notice { type_, status: true, reason: LifecycleReason::VersionExpired.as_str(), message }
+}
+
+fn explain_hold(hold: Option<Hold>) -> &'static str {
+    match hold {
+        Some(Hold::Image) => {
+            "the kubeletVersionConstraint of a pool's machine image excludes the next versions; change both together"
+        }
+        Some(Hold::Kubelet) => "a pool's own Kubernetes version is too old for the next version; raise it first",
+        None => "the profile has no usable version of this or the next minor release; ask an administrator",
+    }
 }
 
 /// Describes the expirations of the pools' image versions, if there are any.

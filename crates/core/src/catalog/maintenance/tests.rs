@@ -234,6 +234,18 @@ fn kubernetes_upgrade_needs_an_image_for_its_kubelet() {
 }
 
 #[test]
+fn kubernetes_upgrade_leaves_no_pool_too_far_behind() {
+    let decide = |kubelet: &str| {
+        let mut shoot = shoot("1.33.2", false);
+        shoot["spec"]["provider"] = json!({"workers": [{"name": "web", "kubernetes": {"version": kubelet}}]});
+        plan(&shoot, ON, "03-02T00")
+    };
+    assert_eq!(decide("1.31.0").upgrade.as_deref(), Some("1.34.1"));
+    let held = decide("1.30.0");
+    assert!(!held.has_updates() && held.notices[0].message.contains("raise it first"));
+}
+
+#[test]
 fn image_condition_names_the_pool_and_keeps_other_conditions() {
     let images = json!([{"version": "1.0.0", "expirationDate": "2030-02-01T00:00:00Z"}, {"version": "1.0.1"}]);
     let shoot = with_pool(shoot("1.35.0", false), "small", "1.0.0");

@@ -63,7 +63,14 @@ pub fn without_workers(template: &ShootTemplate) -> ShootTemplate {
 pub fn render_shoot(template: &ShootTemplate, config: Option<&ClusterConfigSpec>, values: &Placeholders<'_>) -> Value {
     let mut merged = json!(template);
     if let Some(config) = config {
-        merge_apply(&mut merged, &json!(config.shoot_template));
+        let changes = json!(config.shoot_template);
+        // Gardener rejects a Shoot with both fields.
+        for (field, other) in [("cloudProfile", "cloudProfileName"), ("cloudProfileName", "cloudProfile")] {
+            if changes["spec"].has(field) {
+                merge_apply(&mut merged, &json!({"spec": {other: null}}));
+            }
+        }
+        merge_apply(&mut merged, &changes);
     }
     substitute(&mut merged, values);
     // An empty map instead of none, so that a later patch removes only the annotations that came from here.
@@ -112,6 +119,18 @@ fn substitute(value: &mut Value, values: &Placeholders<'_>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn cluster_config_replaces_either_field_of_the_profile() {
+        let template = json!({"metadata": {"namespace": "garden-dev"}, "spec": {"cloudProfileName": "central"}});
+        let config = json!({"shootTemplate": {"spec": {"cloudProfile": {"name": "own"}}}});
+        let config: ClusterConfigSpec = serde_json::from_value(config).unwrap();
+        let cluster = ObjectKey::new("team", "shop");
+        let values = Placeholders { cluster: &cluster, cluster_uid: "1", shoot: "s1", version: "1.35.0" };
+
+        let shoot = render_shoot(&serde_json::from_value(template).unwrap(), Some(&config), &values);
+        assert_eq!(shoot["spec"], json!({"cloudProfile": {"name": "own"}, "kubernetes": {"version": "1.35.0"}}));
+    }
 
     #[test]
     fn patch_keeps_an_updated_image_unless_it_changes_the_image() {

@@ -106,3 +106,13 @@ fn removal_never_changes_whether_a_version_is_usable() {
         assert_eq!(expiry.spec.is_some(), is_removed, "{fields}");
     }
 }
+
+#[test]
+fn lifecycle_that_only_sets_a_date_is_no_conflict() {
+    let conflicts = |first: &str| {
+        let stages = format!("[{{classification: {first}}}, {{classification: expired, startTime: '{NOW}'}}]");
+        let spec = namespaced(&format!("kubernetes: {{versions: [{{version: 1.36.0, lifecycle: {stages}}}]}}"));
+        render(&parent(PROFILE), &spec).conflicts.len()
+    };
+    assert_eq!((conflicts("supported"), conflicts("preview")), (0, 1));
+}

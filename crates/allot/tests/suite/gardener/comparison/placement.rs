@@ -136,7 +136,7 @@ fn prefers_own_provider(seeds: &[Value], theirs: &Placement, ours: &Placement) -
 fn random_seed(index: usize, rng: &mut Rng) -> Value {
     let mut seed = seed_manifest(&format!("seed{index}"));
     seed["metadata"]["labels"] = json!({"compared": "true", "tier": rng.pick(&["gold", "silver"])});
-    let zones = rng.pick(&[json!(["a"]), json!(["a", "b", "c"])]);
+    let zones = rng.pick(&[json!(["a"]), json!(["a", "b", "c"])]).clone();
 
     let spec = &mut seed["spec"];
     spec["provider"] =
