@@ -203,7 +203,7 @@ async fn revocation_fails_while_the_provider_has_no_credential() {
     // The restart loses the admin kubeconfig, and the garden cannot issue another.
     garden.stop_apiserver().await;
     let platform = Platform::of(platform.fixture.crash().await).await;
-    platform.check("share cluster dev --with bob --revoke --timeout 20s", 4, "still works");
+    platform.check("share cluster dev --with bob --revoke --timeout 20s", 1, "has not reached its cluster");
     assert_eq!(code(shared.list(&Default::default()).await), 200);
 
     garden.start_apiserver().await;

@@ -86,7 +86,7 @@ fn lifecycle_decides_when_a_version_can_be_used() {
             "version 1.35.4 expired on 2025-01-01T00:00:00Z; CloudProfile \"x\" offers 1.36.2, 1.34.1",
         ),
         ("1.35", "12.1.0", "every version of 1.35 expired: 1.35.4 on 2025-01-01T00:00:00Z"),
-        ("1.33.1", "12.1.0", "version 1.33.1 expired on"),
+        ("1.33.1", "12.1.0", "version 1.33.1 is expired"),
         ("1.37.0", "12.1.0", "version 1.37.0 is unavailable until 2090-01-01T00:00:00Z"),
         ("1.37", "12.1.0", "no version of 1.37 is available: 1.37.0 is unavailable until 2090"),
         ("1.36.2", "13.0.0", "version 13.0.0 of machine image \"os\" is unavailable;"),
@@ -397,7 +397,7 @@ fn accepts_the_spellings_that_gardener_accepts() {
           machineTypes: [{name: m, cpu: 0.5, memory: 1Gi}]}",
     );
     assert_eq!(validate_cloud_profile(&profile, None, at(NOW)).errors, []);
-    for (version, expect) in [("1.36.1", ""), ("1.35.1", "expired on"), ("1.34.1", "is unavailable")] {
+    for (version, expect) in [("1.36.1", ""), ("1.35.1", "is expired"), ("1.34.1", "is unavailable")] {
         let user = shoot(&pool(version, "m", "3", ""));
         assert_only(&check_usage(&user, None, &profile, &Reference::cloud_profile("x"), at(NOW)), expect, version);
     }

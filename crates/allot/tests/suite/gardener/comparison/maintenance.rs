@@ -39,6 +39,12 @@ struct Case {
     difference: Option<&'static str>,
 }
 
+#[derive(Debug, PartialEq)]
+struct Versions {
+    kubernetes: String,
+    image: String,
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "soak(slow): needs real Gardener"]
 async fn both_gardens_update_to_the_same_versions() {
@@ -65,14 +71,18 @@ async fn both_gardens_update_to_the_same_versions() {
         let theirs = versions_after_maintenance(&comparison.garden.admin, shoot).await;
         let ours = versions_after_maintenance(&comparison.platform, shoot).await;
         case.difference.into_iter().for_each(assert_documented);
-        if (theirs != ours) != case.difference.is_some() {
-            comparison.surprises.push(format!("{case:?}: Gardener has {theirs}, and the platform {ours}"));
+        let is_expired_either_way =
+            theirs.kubernetes == ours.kubernetes && case.has_expired(&theirs.image) && case.has_expired(&ours.image);
+        if is_expired_either_way {
+            assert_documented("The next minor or major image version has expired too");
+        } else if (theirs != ours) != case.difference.is_some() {
+            comparison.surprises.push(format!("{case:?}: Gardener has {theirs:?}, and the platform {ours:?}"));
         }
     }
     comparison.assert_no_surprises();
 
     let stepped = versions_after_maintenance(&comparison.platform, &shoots[0]).await;
-    assert_eq!(stepped, "Kubernetes 1.35.4 and the image 1.0.0");
+    assert_eq!([stepped.kubernetes, stepped.image], ["1.35.4", "1.0.0"]);
 }
 
 fn fixed_cases() -> Vec<Case> {
@@ -105,6 +115,10 @@ impl Case {
             follows_releases: rng.choose(&[false, true]),
             difference: None,
         }
+    }
+
+    fn has_expired(&self, image: &str) -> bool {
+        IMAGES.into_iter().zip(self.images).any(|entry| entry == (image, Stage::Expired))
     }
 
     /// Returns the profile's versions, of which the expired ones have this date.
@@ -161,15 +175,15 @@ fn entries(versions: [&str; 7], stages: [Stage; 7], date: &str) -> Vec<Value> {
     versions.into_iter().zip(stages).filter_map(entry).collect()
 }
 
-/// Waits until a Shoot's operation is done, and describes its versions.
-async fn versions_after_maintenance(client: &Client, shoot: &Value) -> String {
+/// Waits until a Shoot's operation is done, and returns its versions.
+async fn versions_after_maintenance(client: &Client, shoot: &Value) -> Versions {
     eventually(async || {
         let stored = json!(api_of(client, shoot).get(shoot.text("metadata.name")).await.expect("a Shoot"));
         if stored["metadata"]["annotations"][OPERATION] == "maintain" {
             return Err(stored);
         }
         let image = stored["spec"]["provider"]["workers"][0].text("machine.image.version");
-        Ok(format!("Kubernetes {} and the image {image}", stored.text("spec.kubernetes.version")))
+        Ok(Versions { kubernetes: stored.text("spec.kubernetes.version").to_owned(), image: image.to_owned() })
     })
     .await
 }
