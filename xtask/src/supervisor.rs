@@ -63,6 +63,8 @@ fn run_task(mut command: Command, parent: Pid) -> Result<i32> {
     let signal = LastSignal::register()?;
     #[cfg(target_os = "linux")]
     process::set_child_subreaper(Some(process::getpid()))?;
+    // If a task runs in a Pod, it must not reach its cluster.
+    command.env_remove("KUBERNETES_SERVICE_HOST");
     command.env_remove(REAPER).env(SUPERVISED, "1").process_group(process::getpgid(Some(parent))?.as_raw_pid());
     let task = Pid::from_child(&command.spawn().context("cannot restart xtask")?);
     let code = loop {

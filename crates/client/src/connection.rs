@@ -2,6 +2,7 @@
 
 mod discovery;
 mod forwarding;
+mod in_pod;
 mod inline;
 mod skew;
 
@@ -89,6 +90,11 @@ impl PlatformClient {
             platform.check_reachable().await?;
             Ok(platform)
         })
+    }
+
+    /// Returns a client for the server of [`connect_external`], without contacting it.
+    pub fn external(target: &Target) -> anyhow::Result<Self> {
+        PlatformClient::new(select_external(target)?, warning_printer())
     }
 
     /// Fails if the platform is unreachable, and prints a warning if it runs an earlier release.
@@ -185,11 +191,12 @@ pub fn connect_external(
 
 /// Returns the address and the CAs of the server that [`connect_external`] uses.
 pub fn external_endpoint(target: &Target) -> anyhow::Result<allotment_api::tenancy::login::Endpoint> {
-    let config = match target.kubeconfig.is_some() || has_kubeconfig_variable() {
-        true => select(target)?.config,
-        false => ClientConfig::in_cluster()?.ok_or_else(|| anyhow!("no API server configured; pass --kubeconfig"))?,
-    };
+    let config = select_external(target)?.config;
     Ok(allotment_api::tenancy::login::Endpoint { url: config.server(), ca: config.certificate_authority()? })
+}
+
+fn select_external(target: &Target) -> anyhow::Result<Selection> {
+    if target.names_kubeconfig() { select(target) } else { in_pod::select() }
 }
 
 /// A connection to any cluster.
@@ -204,7 +211,7 @@ impl ClusterClient {
     pub fn connect(target: &Target) -> LocalBoxFuture<'_, anyhow::Result<Self>> {
         Box::pin(async move {
             let mut target = target.clone();
-            if target.kubeconfig.is_none() && !has_kubeconfig_variable() {
+            if !target.names_kubeconfig() {
                 target.kubeconfig =
                     std::env::home_dir().map(|home| home.join(".kube/config")).filter(|path| path.exists());
             }
@@ -214,7 +221,7 @@ impl ClusterClient {
 }
 
 async fn connect_explicit(target: &Target, retry: Retry, observe: OnResponse) -> anyhow::Result<ClusterClient> {
-    let (client, server, path) = if target.kubeconfig.is_some() || has_kubeconfig_variable() {
+    let (client, server, path) = if target.names_kubeconfig() {
         let selection = select(target)?;
         (selection.client(retry, observe)?, selection.config.server(), Some(selection.kubeconfig))
     } else {
@@ -296,6 +303,9 @@ pub(crate) fn context_names(target: &Target) -> anyhow::Result<Vec<String>> {
 /// Loads the given or current context.
 fn select(target: &Target) -> anyhow::Result<Selection> {
     let files = locate(target)?;
+    if in_pod::is_selected(&files) {
+        return in_pod::select();
+    }
     Selection::new(&Kubeconfig::load(&files)?, target.context.as_deref()).map_err(|error| unusable(&files, &error))
 }
 
@@ -337,7 +347,7 @@ pub fn has_kubeconfig_variable() -> bool {
 }
 
 /// Finds the kubeconfig files to merge. Tries `--kubeconfig`, `$KUBECONFIG`, the one from `allot login`, the one from
-/// `allot up` and `~/.kube/config`, in order.
+/// `allot up`, `~/.kube/config` and the ServiceAccount of a Pod, in order.
 fn locate(target: &Target) -> anyhow::Result<Vec<PathBuf>> {
     if let Some(path) = &target.kubeconfig {
         // The flag also takes a list, which credential plugins need for a context that spans files.
@@ -357,6 +367,7 @@ fn locate(target: &Target) -> anyhow::Result<Vec<PathBuf>> {
     let from_up = paths::default_data_dir().map(|dir| paths::kubeconfig(&dir));
     let from_kubectl = std::env::home_dir().map(|home| home.join(".kube/config"));
     let found = [from_login, from_up, from_kubectl].into_iter().flatten().find(|path| path.exists());
+    let found = found.or_else(|| in_pod::locate().filter(|_| target.context.is_none()));
     Ok(vec![found.ok_or_else(|| anyhow!("no platform found; start one with `allot up`, or pass --kubeconfig"))?])
 }
 
@@ -365,6 +376,13 @@ fn locate(target: &Target) -> anyhow::Result<Vec<PathBuf>> {
 pub struct Target {
     pub kubeconfig: Option<PathBuf>,
     pub context: Option<String>,
+}
+
+impl Target {
+    /// Returns whether `--kubeconfig` or `KUBECONFIG` is set.
+    pub fn names_kubeconfig(&self) -> bool {
+        self.kubeconfig.is_some() || has_kubeconfig_variable()
+    }
 }
 
 #[cfg(test)]

@@ -16,6 +16,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 pub fn isolated(program: impl AsRef<OsStr>, home: &Path) -> Command {
     let mut command = Command::new(program);
     command.env("HOME", home).env_remove("KUBECONFIG").env_remove("XDG_DATA_HOME");
+    // If the tests run in a Pod, they must not reach its cluster.
+    command.env_remove("KUBERNETES_SERVICE_HOST");
     command
 }
 

@@ -13,7 +13,8 @@ use super::exec::Plugin;
 use super::kubeconfig::{Context, Entry};
 
 /// The directory in which the kubelet mounts a Pod's ServiceAccount.
-const SERVICE_ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+/// The directory with the credentials of a Pod.
+pub const SERVICE_ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 /// The fields of a user that kube's own layers turn into headers.
 const HEADER_FIELDS: [&str; 7] =
     ["username", "password", "auth-provider", "as", "as-uid", "as-groups", "as-user-extra"];

@@ -33,7 +33,7 @@ mod session;
 mod tls;
 mod transport;
 
-pub use config::{ClientConfig, Retry};
+pub use config::{ClientConfig, Retry, SERVICE_ACCOUNT_DIR};
 pub use error::{ConfigError, RequestError};
 pub use kubeconfig::{Context, Entry, Kubeconfig, Section};
 pub use transport::is_watch;
