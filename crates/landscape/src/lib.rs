@@ -43,5 +43,5 @@ pub use external::{ExternalConfig, ExternalLandscape, LEASE};
 pub use install::definitions::Definitions;
 pub use install::destination::DestinationInstaller;
 pub use logical_clusters::{LogicalClusters, LogicalClustersConfig};
-pub use logins::publish_login_info;
+pub use logins::{publish_login_info, published_login_info};
 pub use tenants::SYSTEM_TENANT;

@@ -89,7 +89,12 @@ impl Issuer {
 
 /// Returns the names under which clients reach a server: the host of its URL, and its own IP address.
 pub(crate) fn server_names(url: &str, address: SocketAddr) -> [SubjectName; 2] {
-    [WebhookAddress::Url(url.to_owned()).server_name().as_str().into(), SubjectName::Ip(address.ip())]
+    [name_of(url), SubjectName::Ip(address.ip())]
+}
+
+/// Returns the host of a URL.
+pub(crate) fn name_of(url: &str) -> SubjectName {
+    WebhookAddress::Url(url.to_owned()).server_name().as_str().into()
 }
 
 /// Renews the serving certificate forever, calling `on_renewal` each time and retrying failures.

@@ -13,6 +13,7 @@
 //! With etcd as the store, every replica serves the logical clusters, whatever its role.
 
 mod cluster_server;
+mod startup_errors;
 #[cfg(test)]
 mod tests;
 
@@ -23,7 +24,6 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use allotment_api::controlplanes::RuntimeKind;
-use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::tenancy::login::LoginInfo;
 use allotment_apiserver::AddressRange;
 use allotment_apiserver::audit::AuditLog;
@@ -34,7 +34,7 @@ use allotment_framework::{
     Acquired, DataDirId, Env, LeaderElector, LeaseTiming, RestartBackoff, Tasks, Term, supervise,
 };
 use allotment_landscape::webhook::WebhookAddress;
-use allotment_landscape::{ExternalConfig, ExternalLandscape};
+use allotment_landscape::{ExternalConfig, ExternalLandscape, published_login_info};
 use allotment_pki::{RandomKeys, SubjectName};
 use allotment_store::{EtcdOptions, Keyring};
 use allotment_system::data_dir::DataDir;
@@ -51,6 +51,7 @@ use tracing::{error, info, warn};
 use self::cluster_server::{
     ClusterServer, DATA_DIR_RECORD, close, data_dir_id, wrong_data_dir_message, wrong_etcd_message,
 };
+use self::startup_errors::{check_reachable, install_timeout_message, missing_permissions_message};
 use crate::control_planes::{self, ControlPlaneSettings};
 use crate::env::system_env;
 use crate::metrics::Metrics;
@@ -133,6 +134,8 @@ pub struct Replica {
     webhook_allowed_addresses: Vec<AddressRange>,
     audit_log: Option<AuditLog>,
     login: LoginInfo,
+    /// What the platform had published when this replica started.
+    last_login: Option<LoginInfo>,
     token_lifetime: Duration,
     openmcp: Option<openmcp::Settings>,
     webhooks: Webhooks,
@@ -211,6 +214,8 @@ impl Replica {
             let system = Api::<Namespace>::all(options.client.clone()).get("kube-system").await;
             let platform = system.context("cannot read the kube-system namespace, which identifies the API server")?;
             let platform = platform.metadata.uid.unwrap_or_default();
+            let last_login = published_login_info(&options.client).await;
+            let last_login = last_login.context("cannot read the platform's earlier addresses")?;
             let claimed = match etcd::open_optional(options.etcd.clone()).await? {
                 Some(etcd) => {
                     Some(Claimed::etcd(&dir, etcd, options.listen, options.url.clone(), Some(&platform)).await?)
@@ -253,6 +258,7 @@ impl Replica {
                 audit_log: options.audit_log,
                 openmcp: options.openmcp,
                 login: options.login,
+                last_login,
                 token_lifetime,
                 webhooks,
                 metrics,
@@ -570,30 +576,4 @@ pub(crate) fn lease_identity(env: &Env) -> String {
     // Container runtimes set the variable, but shells and systemd do not export it.
     let host = std::env::var("HOSTNAME").or_else(|_| std::fs::read_to_string("/proc/sys/kernel/hostname"));
     format!("{}_{}", host.unwrap_or_default().trim(), env.entropy.uid())
-}
-
-/// Rejects a wildcard address, which cannot be advertised to clients.
-fn check_reachable(flag: &str, address: SocketAddr, instead: &str) -> Result<(), Failure> {
-    if !address.ip().is_unspecified() {
-        return Ok(());
-    }
-    let cause = format!("{flag}: cannot advertise the wildcard address {address} to clients; also pass {instead}");
-    Err(Failure::new(Code::Usage, cause))
-}
-
-fn install_timeout_message() -> String {
-    format!(
-        "timed out after {} s waiting for the API server to call the admission webhooks; check --webhook-listen, \
-         --webhook-url or --webhook-service, and see the log for its errors",
-        INSTALL_TIMEOUT.as_secs()
-    )
-}
-
-fn missing_permissions_message(user: &str, missing: &[String]) -> String {
-    format!(
-        "{user} is missing required permissions: {}. Run `kubectl apply -f deploy/controllers/rbac.yaml` to \
-         grant them to ServiceAccount {SYSTEM_NAMESPACE}/allot-controllers with a ClusterRoleBinding (a \
-         RoleBinding covers only one namespace)",
-        missing.join("; ")
-    )
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use allotment_api::tenancy::login::{Endpoint, LoginInfo, LoginIssuer};
 use allotment_apiserver::auth::{OidcAuthenticator, OidcConfig};
+use allotment_client::connection::{Target, external_endpoint};
 use allotment_client::login::read_flag_file;
 use allotment_pki::input::{read_file, read_text};
 use allotment_system::exit::{Code, Failure};
@@ -65,7 +66,7 @@ struct SecretFlag {
 /// What `allot login` needs to know in external mode, in which the API server authenticates users.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ExternalLoginFlags {
-    /// URL at which users reach the API server [default: the one that the controllers use]
+    /// URL at which users reach the API server [default: that of the controllers' kubeconfig]
     #[arg(long, value_name = "URL", value_parser = super::url)]
     platform_url: Option<String>,
     /// CAs that verify --platform-url [default: those that the controllers use]
@@ -100,8 +101,9 @@ impl EmbeddedLoginFlags {
 }
 
 impl ExternalLoginFlags {
-    /// `own` is the controllers' address of the API server.
-    pub(crate) fn info(&self, own: Endpoint) -> anyhow::Result<LoginInfo> {
+    /// `target` selects the controllers' API server.
+    pub(crate) fn info(&self, target: &Target) -> anyhow::Result<LoginInfo> {
+        let own = external_endpoint(target)?;
         let read = |flag: &str, path: &Option<PathBuf>| {
             let read =
                 |path: &PathBuf| read_file(path).with_context(|| format!("{flag}: cannot read {}", path.display()));
@@ -113,6 +115,7 @@ impl ExternalLoginFlags {
         let client_secret = self.secret.read(issuer.is_some())?;
         Ok(LoginInfo {
             platform: Some(Endpoint { url: self.platform_url.clone().unwrap_or(own.url), ca: ca.or(own.ca) }),
+            is_platform_internal: self.platform_url.is_none() && !target.names_kubeconfig(),
             issuer: issuer.map(|(url, client_id)| LoginIssuer {
                 endpoint: Endpoint { url, ca: issuer_ca },
                 client_id,

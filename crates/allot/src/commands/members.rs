@@ -69,7 +69,7 @@ pub(super) async fn invite(target: &Target, arguments: Invite) -> Outcome {
     let Invited { user, roles, code } = opening.give_access(platform, invitation).await?;
     opening.finish(platform).await;
     note(&format!("Invited {user} as {roles}. Send this command privately. It works once, until {expiry}."));
-    warn_of_loopback(&info);
+    warn_of_addresses(&info);
     output::credential(&format!("{} --invitation {}", login_command(&info), *code))
 }
 
@@ -143,7 +143,7 @@ async fn add(team: &Team<'_>, subject: &AccessSubject, role: Option<&str>) -> Ou
     match login_info(platform).await {
         Ok(info) if info.issuer.is_some() => {
             note("Members sign in with this command:");
-            warn_of_loopback(&info);
+            warn_of_addresses(&info);
             output::data(&login_command(&info))?;
         }
         _ if subject.kind == SubjectKind::User && team_of_invited(&subject.name).is_none() => {
@@ -181,7 +181,10 @@ async fn warn_if_unavailable(platform: &PlatformClient, namespace: &str, purpose
     }
 }
 
-fn warn_of_loopback(info: &LoginInfo) {
+fn warn_of_addresses(info: &LoginInfo) {
+    if let Some(problem) = info.describe_internal_address() {
+        note(&format!("warning: {problem}"));
+    }
     for url in info.platform.iter().chain([&info.server]).map(|endpoint| &endpoint.url) {
         if url.parse().is_ok_and(|url| is_loopback(&url)) {
             note(&format!("warning: only this machine can reach {url}; see `allot help teams`"));

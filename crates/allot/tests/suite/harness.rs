@@ -86,7 +86,7 @@ pub(crate) struct TestEnv {
     /// Declared before `dir`, so that the servers stop before their data is removed.
     kubernetes: OnceCell<Kubernetes>,
     dir: TempDir,
-    port: u16,
+    pub(crate) port: u16,
     /// Further flags of kube-apiserver.
     pub(crate) kubernetes_flags: Vec<String>,
 }

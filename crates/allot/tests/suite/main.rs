@@ -4,6 +4,7 @@
 //! test runs in both unless it starts with `embedded_only!` or `external_only!`.
 
 mod access;
+mod addresses;
 mod admission;
 mod agent;
 mod api_groups;

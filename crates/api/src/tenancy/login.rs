@@ -26,12 +26,38 @@ pub struct LoginInfo {
     pub server: Endpoint,
     /// The platform API, if another server has it.
     pub platform: Option<Endpoint>,
+    /// Whether only the Pods of its own cluster can reach `platform`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_platform_internal: bool,
+    /// The earlier URLs of `server`, newest first. Their logins and kubeconfigs stay valid.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former_urls: Vec<String>,
     pub issuer: Option<LoginIssuer>,
     /// The platform's release. Release 0.5 and earlier did not publish it.
     pub version: Option<String>,
     /// The IDs of the keys that encrypt the platform's data. An ID reveals nothing about its key.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub encryption_keys: Vec<String>,
+}
+
+impl LoginInfo {
+    /// Maximum number of earlier URLs that stay valid.
+    const MAX_FORMER_URLS: usize = 16;
+
+    /// Returns the earlier URLs of a server that now has `url`.
+    pub fn urls_before(&self, url: &str) -> Vec<String> {
+        let known = [&self.server.url].into_iter().chain(&self.former_urls);
+        known.filter(|known| *known != url).take(Self::MAX_FORMER_URLS).cloned().collect()
+    }
+
+    /// Returns the cause and the fix if no login works outside the platform's cluster.
+    pub fn describe_internal_address(&self) -> Option<String> {
+        let url = &self.platform.as_ref().filter(|_| self.is_platform_internal)?.url;
+        Some(format!(
+            "the platform knows its API server only as {url}, which only Pods can reach; an administrator must set the \
+             chart's value platformURL, or --platform-url of `allot controllers`"
+        ))
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

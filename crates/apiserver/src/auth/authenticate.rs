@@ -171,9 +171,9 @@ pub(crate) async fn authenticate(
 }
 
 /// Returns the claims of the request's service account token, if its signature is valid.
-pub(super) fn token_claims(tenant: &TenantState, parts: &Parts) -> Option<Claims> {
+pub(super) fn token_claims(server: &ApiServer, tenant: &TenantState, parts: &Parts) -> Option<Claims> {
     let issuer = tenant.access.service_account_issuer()?;
-    let verified = verified_claims(tenant, &issuer, bearer_token(parts)?).ok()?;
+    let verified = verified_claims(server, tenant, &issuer, bearer_token(parts)?).ok()?;
     Some(verified.claims)
 }
 
@@ -201,7 +201,7 @@ pub(super) async fn next_expiry(
         let authorities = tenant.access.client_authorities();
         seconds.extend(chain.iter().chain(authorities.authorities()).map(|certificate| certificate.not_after() + 1));
     }
-    if let Some(claims) = token_claims(tenant, parts) {
+    if let Some(claims) = token_claims(server, tenant, parts) {
         seconds.push(claims.exp);
         for (resource, namespace, name) in bound_objects(&claims) {
             let object = get_object(server, tenant, resource, namespace, name).await;
@@ -302,7 +302,7 @@ async fn authenticate_service_account(
 ) -> Result<AuthenticatedToken, TokenRejection> {
     let issuer = tenant.access.service_account_issuer().ok_or(TokenRejection::Unknown)?;
     let VerifiedClaims { mut claims, origin: claimed, is_long_lived, person } =
-        verified_claims(tenant, &issuer, token)?;
+        verified_claims(server, tenant, &issuer, token)?;
     // Legacy tokens have no audience and are valid for the API audiences.
     let token_audiences = if claims.aud.is_empty() { issuer.api_audiences() } else { claims.aud.clone() };
     let matching: Vec<String> =
@@ -346,6 +346,7 @@ async fn authenticate_service_account(
 
 /// Verifies a token's signature and issuer, and returns its claims.
 fn verified_claims(
+    server: &ApiServer,
     tenant: &TenantState,
     issuer: &ServiceAccountIssuer,
     token: &str,
@@ -357,11 +358,12 @@ fn verified_claims(
     }
     // A token from another issuer is unknown rather than invalid.
     let claimed_issuer = unverified_issuer(token).ok_or(TokenRejection::Unknown)?;
-    let is_own = |name: &str| name == issuer.issuer || name == in_cluster_url(tenant);
+    let is_own =
+        |name: &str| name == issuer.issuer || name == in_cluster_url(tenant) || server.is_former_url(tenant, name);
     if !is_own(&claimed_issuer) && claimed_issuer != SECRET_TOKEN_ISSUER {
         return Err(TokenRejection::Unknown);
     }
-    let claims = issuer.keys.verify(token).map_err(|error| match error {
+    let mut claims = issuer.keys.verify(token).map_err(|error| match error {
         TokenError::Malformed => TokenRejection::Unknown,
         other => TokenRejection::Invalid(other.to_string()),
     })?;
@@ -372,6 +374,9 @@ fn verified_claims(
     let account = &claims.kubernetes;
     if claims.sub != super::user::service_account_user(&account.namespace, &account.serviceaccount.name) {
         return Err(TokenRejection::Invalid("the subject of the token is not its service account".to_owned()));
+    }
+    if claims.aud.iter().any(|audience| server.is_former_url(tenant, audience)) {
+        claims.aud.extend(issuer.api_audiences());
     }
     let origin = claimed_origin(token);
     let payload = payload(token).unwrap_or_default();

@@ -47,7 +47,7 @@ impl WatchGuard {
         if cx.user.is_in_process() {
             return None;
         }
-        let claims = token_claims(&cx.tenant, parts);
+        let claims = token_claims(&cx.server, &cx.tenant, parts);
         let managed = cx.server.managed_accounts(&cx.tenant);
         let origin = origin::of_user(&cx.user);
         // The credential also ends with the managed account from which it descends.

@@ -15,6 +15,7 @@ type TenantNames = Box<dyn Fn(&Tenant) -> Option<String> + Send + Sync>;
 pub(super) struct Hooks {
     oidc: OnceLock<Arc<OidcAuthenticator>>,
     managed_accounts: OnceLock<ManagedAccounts>,
+    former_urls: OnceLock<Vec<String>>,
     audit_log: OnceLock<Option<AuditLog>>,
     tenant_names: OnceLock<TenantNames>,
     routes: OnceLock<Box<dyn crate::service::Routes>>,
@@ -42,6 +43,18 @@ impl ApiServer {
 
     pub(crate) fn managed_accounts(&self, tenant: &TenantState) -> Option<&ManagedAccounts> {
         self.shared.hooks.managed_accounts.get().filter(|_| !tenant.tenant.is_platform())
+    }
+
+    /// Sets the server's earlier URLs, whose tokens stay valid. Only the first call has an effect.
+    pub fn set_former_urls(&self, urls: Vec<String>) {
+        self.shared.hooks.former_urls.get_or_init(|| urls);
+    }
+
+    /// Returns whether a logical cluster had this URL, which was the issuer and the audience of its tokens.
+    pub(crate) fn is_former_url(&self, tenant: &TenantState, url: &str) -> bool {
+        let Some((base, id)) = url.rsplit_once("/clusters/") else { return false };
+        let mut former = self.shared.hooks.former_urls.get().into_iter().flatten();
+        id == tenant.tenant.as_str() && former.any(|former| former == base)
     }
 
     /// Sets the audit log of all tenants, if there is one. Only the first call has an effect.

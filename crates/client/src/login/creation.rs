@@ -4,8 +4,9 @@ use std::path::PathBuf;
 
 use allotment_api::tenancy::login::{ACCEPT_PATH, Accepted, Endpoint, INFO_PATH, LoginInfo, Token};
 use allotment_fields::Fields as _;
+use allotment_framework::client::ClientConfig;
 use allotment_system::files::{create_private_dir, write_private};
-use anyhow::{Context as _, anyhow, bail};
+use anyhow::{Context as _, anyhow, bail, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
@@ -53,6 +54,11 @@ impl SignIn {
             Some(_) => error,
         })?;
         let platform = info.platform.clone().unwrap_or_else(|| server.clone());
+        if let Some(problem) = info.describe_internal_address() {
+            let own_cluster = ClientConfig::in_cluster()?.map(|config| config.server());
+            ensure!(own_cluster.as_ref() == Some(&platform.url), problem);
+        }
+
         let mut login = match (self.method, stored) {
             (Method::Default, Some(mut stored)) if !matches!(stored.state.source, Source::Issuer { .. }) => {
                 stored.state.token = Some(Cached::of_platform(stored.renew().await?));

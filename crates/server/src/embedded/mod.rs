@@ -255,10 +255,10 @@ impl PlatformServer {
         });
         let info = LoginInfo {
             server: Endpoint { url: advertised, ca: Some(root_ca_pem.to_string()) },
-            platform: None,
             issuer: people,
             version: Some(env!("CARGO_PKG_VERSION").to_owned()),
             encryption_keys: options.keyring.as_ref().map(Keyring::ids).unwrap_or_default(),
+            ..LoginInfo::default()
         };
         landscape.clusters().serve_logins(info, options.access_token_lifetime);
         server.set_audit_log(options.audit_log.clone());

@@ -20,7 +20,8 @@ use kube::Client;
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::{Replica, check_reachable};
+use super::Replica;
+use super::startup_errors::check_reachable;
 use crate::certificates::{self, Issuer};
 use crate::env::system_env;
 use crate::metrics::Metrics;
@@ -61,12 +62,15 @@ impl Replica {
         let Claimed { listener, storage: store, identity, url } = claimed;
         let env = system_env();
         let since = env.now();
-        let names = certificates::server_names(&url, listener.address);
+        let former_urls = self.last_login.as_ref().map(|it| it.urls_before(&url)).unwrap_or_default();
+        let mut names = certificates::server_names(&url, listener.address).to_vec();
+        names.extend(former_urls.iter().map(|url| certificates::name_of(url)));
         let issuer = Issuer::new(&identity.authority, &names, self.leaf_lifetime);
         let certificates = issuer.serving_certificates(env.clone(), since)?;
         let own = Endpoint { url: url.clone(), ca: Some(identity.authority.certificate().to_pem()) };
         let login = LoginInfo {
             server: own,
+            former_urls,
             version: Some(env!("CARGO_PKG_VERSION").to_owned()),
             encryption_keys: self.keyring.as_ref().map(Keyring::ids).unwrap_or_default(),
             ..self.login.clone()
@@ -84,6 +88,7 @@ impl Replica {
         let clusters = LogicalClusters::serve(config, None, Vec::new());
         clusters.serve_logins(login.clone(), self.token_lifetime);
         crate::openmcp::set_token_lifetime(&clusters, self.openmcp.as_ref());
+        clusters.server().set_former_urls(login.former_urls.clone());
         clusters.set_tenant_limits(self.tenant_limits);
         clusters.server().set_share_limits(self.share_limits);
         clusters.set_simulate_rollouts(self.simulate_rollouts);
