@@ -51,6 +51,9 @@ clusters:
     type: ClusterIP
     annotations: {}
 
+# The URL at which users reach this cluster's API server. Without it, `allot login` works only in Pods.
+platformURL: ""
+
 # Turning a feature off removes its permissions, and the controllers start without it.
 features:
   # CloudProfiles, private profiles and Shoots. Turn it off on a cluster where Gardener serves them.
@@ -66,6 +69,16 @@ features:
 
 # Makes this cluster the host `in-cluster`, so that `allot create cluster --pods` works. Users' Pods then share its nodes.
 inClusterHost: false
+# Settings of that host, as the flags of `allot create host`. Null keeps a setting, and "" or [] removes it.
+host:
+  # Publishes Ingresses and routes below this domain. The controllers find the IngressClass or the Gateway.
+  domain: null
+  # Services of this cluster that every virtual cluster gets, as NAMESPACE/NAME.
+  sharedServices: null
+  # Secrets in the namespace allot-planes, with which the nodes pull the images of users' Pods.
+  imagePullSecrets: null
+  # Further flags, such as --ingress-class=traefik or --load-balancers=2.
+  extraArgs: []
 
 # A web console for all users, with OIDC login. The cluster's API server must accept the issuer's ID tokens.
 console:

@@ -87,6 +87,9 @@ spec:
           limits: {memory: 2Gi}
         volumeMounts:
         - {name: data, mountPath: /data}
+        # A backup copies the store there.
+        - {name: allot-tmp, mountPath: /tmp}
       volumes:
       - name: data
         persistentVolumeClaim: {claimName: allot-clusters}
+      - {name: allot-tmp, emptyDir: {}}

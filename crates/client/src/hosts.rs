@@ -36,7 +36,7 @@ use crate::connection::PlatformClient;
 pub use add::{Added, Addition, Settings, Source};
 pub use drain::{drain, set_cordoned, snapshots_on, start_drain};
 pub use host_role::MANIFESTS;
-pub use in_cluster::ensure_in_cluster;
+pub use in_cluster::InClusterHost;
 pub use target::HostTarget;
 pub use traffic::Traffic;
 

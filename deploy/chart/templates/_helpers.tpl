@@ -20,6 +20,23 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end }}
 {{- end }}
 
+{{/* Lists the flags of `allot create host` for the host in-cluster. An empty value removes the entries that are not listed. */}}
+{{- define "allotment.hostFlags" -}}
+{{- $host := .Values.host | default dict }}
+{{- $flags := list }}
+{{- if kindIs "string" $host.domain }}
+{{- $flags = append $flags (print "--domain=" $host.domain) }}
+{{- end }}
+{{- range $flag, $entries := dict "--shared-service=" $host.sharedServices "--image-pull-secret=" $host.imagePullSecrets }}
+{{- if kindIs "slice" $entries }}
+{{- range prepend $entries "" }}
+{{- $flags = append $flags (print $flag .) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- concat $flags ($host.extraArgs | default list) | default list | toYaml }}
+{{- end }}
+
 {{/* Rejects combinations of values, with better messages than the schema could give. */}}
 {{- define "allotment.validate" -}}
 {{- $etcd := .Values.storage.etcd }}
@@ -28,6 +45,9 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end }}
 {{- if and .Values.inClusterHost (not .Values.features.virtualClusters) }}
 {{- fail "inClusterHost needs features.virtualClusters" }}
+{{- end }}
+{{- if and (include "allotment.hostFlags" . | fromYamlArray) (not .Values.inClusterHost) }}
+{{- fail "host has no effect without inClusterHost=true" }}
 {{- end }}
 {{- if eq .Values.storage.type "volume" }}
 {{- if gt (int .Values.replicas) 1 }}

@@ -2,6 +2,11 @@
 {{- $onEtcd := eq .Values.storage.type "etcd" }}
 {{- $etcd := .Values.storage.etcd }}
 {{- $etcdTLS := and $onEtcd $etcd.tls.secretName }}
+{{- /* A backup copies the store to /tmp. A Pod cannot have two mounts there. */}}
+{{- $hasTmp := false }}
+{{- range .Values.extraVolumeMounts }}
+{{- $hasTmp = or $hasTmp (eq (clean .mountPath) "/tmp") }}
+{{- end }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -51,6 +56,9 @@ spec:
         - controllers
         - --listen=0.0.0.0:7443
         - --url={{ .Values.clusters.url }}
+        {{- with .Values.platformURL }}
+        - {{ print "--platform-url=" . | quote }}
+        {{- end }}
         - --webhook-listen=0.0.0.0:9443
         - --webhook-service={{ .Release.Namespace }}/allot-webhooks
         - --lease-duration={{ .Values.leaseSeconds }}s
@@ -76,6 +84,9 @@ spec:
         {{- end }}
         {{- if .Values.inClusterHost }}
         - --in-cluster-host
+        {{- range include "allotment.hostFlags" . | fromYamlArray }}
+        - {{ print "--in-cluster-host-flag=" . | quote }}
+        {{- end }}
         {{- end }}
         {{- range .Values.extraArgs }}
         - {{ quote . }}
@@ -114,6 +125,9 @@ spec:
           {{- toYaml .Values.resources | nindent 10 }}
         volumeMounts:
         - {name: data, mountPath: /data}
+        {{- if not $hasTmp }}
+        - {name: allot-tmp, mountPath: /tmp}
+        {{- end }}
         {{- if $etcdTLS }}
         - {name: etcd, mountPath: /etc/allot/etcd, readOnly: true}
         {{- end }}
@@ -131,6 +145,7 @@ spec:
         persistentVolumeClaim:
           claimName: {{ .Values.storage.volume.existingClaim | default "allot-clusters" | quote }}
         {{- end }}
+      - {name: allot-tmp, emptyDir: {}}
       {{- if $etcdTLS }}
       - name: etcd
         secret:

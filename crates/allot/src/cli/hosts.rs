@@ -128,8 +128,8 @@ pub(crate) struct HostAdd {
     /// Image on the nodes that every cluster may run without a pull, or a prefix with * (repeatable). '' removes all
     #[arg(long = "preloaded-image", value_name = "IMAGE")]
     pub(crate) preloaded_images: Vec<String>,
-    /// Service of the host to add to every cluster (repeatable)
-    #[arg(long = "shared-service", value_name = "NAMESPACE/NAME", value_parser = namespaced)]
+    /// Service of the host to add to every cluster (repeatable). '' removes all others
+    #[arg(long = "shared-service", value_name = "NAMESPACE/NAME", value_parser = shared_service)]
     pub(crate) shared_services: Vec<(String, String)>,
     /// Image of CoreDNS
     #[arg(long, value_name = "IMAGE")]
@@ -272,6 +272,10 @@ fn cluster(text: &str) -> Result<ObjectRef, String> {
 fn namespaced(text: &str) -> Result<(String, String), String> {
     let (home, name) = text.split_once('/').ok_or("expected NAMESPACE/NAME")?;
     Ok((namespace(home)?, object_name(name)?))
+}
+
+fn shared_service(text: &str) -> Result<(String, String), String> {
+    if text.is_empty() { Ok(Default::default()) } else { namespaced(text) }
 }
 
 fn team_domain(text: &str) -> Result<(String, String), String> {

@@ -164,6 +164,14 @@ pub(crate) struct Controllers {
     /// Create the host `in-cluster` if it is missing, so that virtual clusters run their Pods in this Pod's cluster
     #[arg(long)]
     pub(crate) in_cluster_host: bool,
+    /// Flag of `allot create host` for that host, as in --in-cluster-host-flag=--domain=example.com (repeatable)
+    #[arg(
+        long = "in-cluster-host-flag",
+        value_name = "FLAG",
+        requires = "in_cluster_host",
+        allow_hyphen_values = true
+    )]
+    pub(crate) in_cluster_host_flags: Vec<String>,
     #[command(flatten)]
     pub(crate) server: ServerFlags<ExternalLoginFlags>,
 }

@@ -3,7 +3,6 @@
 use allotment_apiserver::audit::AuditLog;
 use allotment_bootstrap::renew_controllers_token;
 use allotment_client::connection::{self, Target};
-use allotment_client::hosts;
 use allotment_controllers::Settings;
 use allotment_landscape::webhook::WebhookAddress;
 use allotment_server::outputs::check_output_path;
@@ -17,6 +16,7 @@ use anyhow::{Context as _, anyhow};
 use kube::Client;
 use tokio_util::sync::CancellationToken;
 
+use super::hosts::in_cluster;
 use super::up::{check_lease_duration, check_lifetimes, remove_own_pid_file};
 use crate::cli::Controllers;
 use crate::output::note;
@@ -31,9 +31,9 @@ pub(crate) async fn run(target: &Target, arguments: Controllers) -> Outcome {
     let recorder = rejections.clone();
     let client = connection::connect_external(target, Box::new(move |status| recorder.record(status))).await?;
     let mut renewal = Box::pin(renew_controllers_token(client.clone(), target.kubeconfig.as_deref()));
-    let mut host = Box::pin(hosts::ensure_in_cluster(client.clone()));
+    let mut host = in_cluster::parse(target, &arguments.in_cluster_host_flags)?.maintain();
     let is_host = arguments.in_cluster_host;
-    let login = arguments.server.login.info(connection::external_endpoint(target)?)?;
+    let login = arguments.server.login.info(target)?;
     let options = options(client, rejections, keyring, audit_log, login, arguments);
     let mut stopped = std::pin::pin!(stop_signal()?);
     let stop = CancellationToken::new();

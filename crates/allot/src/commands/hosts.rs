@@ -1,5 +1,6 @@
 //! `allot host`: adds, lists, drains and removes the clusters that run the Pods of virtual clusters.
 
+pub(super) mod in_cluster;
 pub(super) mod local_host;
 mod nearby_host;
 mod recovery;
@@ -51,7 +52,9 @@ pub(crate) async fn add(target: &Target, arguments: HostAdd) -> Outcome {
         Some(_) => local::connect_or_start(target).await?,
     };
     let scope = Scope::new(platform, None, arguments.timeout);
-    note(&format!("Host {name} needs these objects on {location}:\n  {}", hosts::role_objects().join("\n  ")));
+    if !matches!(source, Some(Source::Unchanged)) {
+        note(&format!("Host {name} needs these objects on {location}:\n  {}", hosts::role_objects().join("\n  ")));
+    }
     if let Some(Source::Kubeconfig(host)) = &source
         && let Some(problem) = host.storage_problem(&settings.storage_classes).await
     {

@@ -3,8 +3,9 @@
 use std::net::Ipv4Addr;
 
 use allotment_testkit::issuer::Issuer;
+use allotment_testkit::platform::isolated;
 
-use crate::harness::{IMAGE, Kubectl, ctr};
+use crate::harness::{IMAGE, Kubectl, allot, ctr, output};
 use crate::helm;
 
 const REQUEST: &str = include_str!("../../../../examples/request.yaml");
@@ -94,6 +95,37 @@ fn uninstall_keeps_objects_and_admits_only_an_administrators_cleanup() {
     platform.wait_until(&as_alice(label), "", |_| true);
     let logs = system.run("logs --selector=app=allot-controllers --tail=-1");
     assert!(logs.contains("acquired the leader Lease") && !logs.contains("bypassed admission"), "{logs}");
+}
+
+#[test]
+#[ignore = "needs a kubelet"]
+fn allot_in_a_pod_uses_its_service_account() {
+    let Some(system) = Kubectl::node("allot-system") else { return };
+    let team = Team::grant("in-pod");
+    team.platform.run("create serviceaccount refresh");
+    team.platform.run("create rolebinding refresh --clusterrole=admin --serviceaccount=in-pod:refresh");
+    let account = r#"--overrides={"spec":{"serviceAccountName":"refresh"}}"#;
+    let command = "create snapshot golden --cluster build --replace";
+    team.platform.run(&format!("run refresh --image={IMAGE} --restart=OnFailure {account} -- {command}"));
+    team.platform.wait_for("get pod refresh -o jsonpath={.status.phase}", "Succeeded");
+    team.platform.run("get clustersnapshot golden");
+
+    if !helm::is_on_etcd() {
+        system.run("exec deployment/allot-controllers -- allot backup /tmp/platform.backup --data-dir /data/clusters");
+    }
+}
+
+#[test]
+#[ignore = "needs a kubelet"]
+fn login_is_not_sent_to_an_address_of_pods() {
+    let Some(_) = Kubectl::node("allot-system") else { return };
+    allot("create team outside");
+    let invitation = allot("invite bob --team outside");
+    let home = tempfile::tempdir().expect("a directory");
+
+    let mut login = isolated(env!("CARGO_BIN_EXE_allot"), home.path());
+    let error = output(login.args(invitation.split_whitespace().skip(1)), "").expect_err("a refusal");
+    assert!(error.contains("only Pods can reach") && error.contains("platformURL"), "{error}");
 }
 
 /// Upgrades the release with the console enabled, and checks that its Service serves the sign-in page.

@@ -91,6 +91,18 @@ fn in_cluster_host_gets_the_rules_of_a_host() {
 
 #[test]
 #[ignore = "needs Helm"]
+fn values_of_the_host_become_its_flags() {
+    embedded_only!("it needs no API server");
+    let objects =
+        render("inClusterHost=true,host.domain=a.example,host.sharedServices={data/db},host.extraArgs={--yes}");
+    let container = &find(&objects, "Deployment")["spec"]["template"]["spec"]["containers"][0];
+    let args = items(&container["args"]).iter().filter_map(Value::as_str);
+    let flags: Vec<&str> = args.filter_map(|arg| arg.strip_prefix("--in-cluster-host-flag=")).collect();
+    assert_eq!(flags, ["--domain=a.example", "--shared-service=", "--shared-service=data/db", "--yes"]);
+}
+
+#[test]
+#[ignore = "needs Helm"]
 fn default_pod_has_every_setting_of_the_manifests() {
     embedded_only!("it needs no API server");
     let (chart, manifests) = (render(""), parse(DEPLOYMENT));
@@ -175,6 +187,7 @@ fn invalid_values_are_rejected() {
         ("leaseSeconds=1", "leaseSeconds"),
         ("clusters.url=http://plain", "url"),
         ("inClusterHost=true,features.virtualClusters=false", "needs features.virtualClusters"),
+        ("host.domain=a.example", "no effect without inClusterHost"),
         ("console.enabled=true", "console.url: set"),
         (&format!("{CONSOLE},console.oidc.clientID="), "console.oidc.clientID: set"),
         ("replicas=2", "only one replica can use a volume"),

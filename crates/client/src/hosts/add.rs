@@ -74,7 +74,7 @@ pub struct Settings {
     pub preloaded_images: Vec<String>,
     /// Whether the user accepts that a withdrawn freedom stops Pods.
     pub stops_pods: bool,
-    /// Each is a namespace and a name, which are added.
+    /// Each is a namespace and a name, which are added. An empty pair removes the others.
     pub shared_services: Vec<(String, String)>,
     pub traffic: Traffic,
     /// The labels that state the location. `None` removes one.
@@ -95,6 +95,22 @@ impl Settings {
             return false;
         }
         if owner.serves_tenants { self.keep.is_some() } else { self.serves_tenants() }
+    }
+
+    /// Returns the new `spec.sharedServices`. An entry that stays keeps its restrictions.
+    fn shared_services_of(&self, existing: Option<&HostConfig>) -> Value {
+        let mut kept = existing.map(|host| host.spec.shared_services.clone()).unwrap_or_default();
+        if self.shared_services.contains(&Default::default()) {
+            kept.retain(|it| self.shared_services.contains(&(it.namespace.clone(), it.name.clone())));
+        }
+
+        let mut services: Vec<Value> = kept.iter().map(|it| json!(it)).collect();
+        for (namespace, name) in self.shared_services.iter().filter(|(_, name)| !name.is_empty()) {
+            if !kept.iter().any(|it| it.namespace == *namespace && it.name == *name) {
+                services.push(json!({"namespace": namespace, "name": name}));
+            }
+        }
+        Value::Array(services)
     }
 
     /// Adds the changes of `spec.owner` to a merge patch of the spec.
@@ -183,13 +199,14 @@ impl Addition<'_> {
     async fn survey(&self, scope: &Scope, existing: Option<&HostConfig>) -> Option<Survey> {
         let client = match &self.source {
             Source::Kubeconfig(target) => target.client().ok()?,
+            _ if existing?.spec.host.in_cluster => scope.platform.client.clone(),
             _ => stored_client(&scope.with_namespace(PLANES_NAMESPACE), existing?).await.ok()??.1?,
         };
         tokio::time::timeout(SURVEY_TIMEOUT, Survey::take(client)).await.ok()
     }
 
     /// Returns the stored host, and whether its Secret now leads to another cluster.
-    async fn apply(
+    pub(super) async fn apply(
         &self,
         scope: &Scope,
         api: &Api<HostConfig>,
@@ -320,14 +337,7 @@ impl Addition<'_> {
             }
         }
         if !shared_services.is_empty() {
-            let current = existing.map_or(&[][..], |host| &host.spec.shared_services);
-            let is_new =
-                |added: &&(String, String)| current.iter().all(|it| (&it.namespace, &it.name) != (&added.0, &added.1));
-            let added = shared_services
-                .iter()
-                .filter(is_new)
-                .map(|(namespace, name)| json!({"namespace": namespace, "name": name}));
-            spec["sharedServices"] = current.iter().map(|it| json!(it)).chain(added).collect();
+            spec["sharedServices"] = self.settings.shared_services_of(existing);
         }
         spec
     }
