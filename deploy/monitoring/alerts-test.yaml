@@ -144,3 +144,73 @@ tests:
         expr: count by (alertname) (ALERTS{alertstate="firing"})
         exp_samples:
           - {labels: '{alertname="AllotmentOIDCIssuerDown"}', value: 1}
+
+  - name: a host fails after a short outage
+    interval: 1m
+    input_series:
+      - {series: 'allot_controllers_leads{job="allotment"}', values: 1x60}
+      - {series: 'allot_failed_hosts{job="allotment"}', values: 0 1x2 0x6 1x50}
+      - {series: 'allot_unavailable_clusters{job="allotment"}', values: 0 9x2 0x6 9x50}
+      - {series: 'allot_sync_errors_total{job="allotment"}', values: 0 5x9 10+2x50}
+    promql_expr_test:
+      - eval_time: 12m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 25m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="AllotmentHostFailed"}', value: 1}
+          - {labels: '{alertname="AllotmentClustersUnavailable"}', value: 1}
+          - {labels: '{alertname="AllotmentSyncStuck"}', value: 1}
+
+  - name: a full host keeps a cluster from waking
+    interval: 1m
+    input_series:
+      - {series: 'allot_controllers_leads{job="allotment"}', values: 1x60}
+      - {series: 'allot_full_hosts{job="allotment"}', values: 1x60}
+      - {series: 'allot_oldest_wake_timestamp_seconds{job="allotment"}', values: 0 60x59}
+    promql_expr_test:
+      - eval_time: 5m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 11m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="AllotmentHostFull"}', value: 1}
+          - {labels: '{alertname="AllotmentWakeStuck"}', value: 1}
+
+  - name: a quota and etcd fill up
+    interval: 1m
+    input_series:
+      - {series: 'allot_controllers_leads{job="allotment"}', values: 1x60}
+      - {series: 'allot_team_usage{job="allotment", team="a", resource="cpu"}', values: 8x19 9x40}
+      - {series: 'allot_team_quota{job="allotment", team="a", resource="cpu"}', values: 10x60}
+      - {series: 'allot_team_usage{job="allotment", team="a", resource="pods"}', values: 1x60}
+      - {series: 'allot_team_quota{job="allotment", team="a", resource="pods"}', values: 0x60}
+      - {series: 'apiserver_share_used{job="allotment", resource="etcd_stored_bytes"}', values: 70x19 85x40}
+      - {series: 'apiserver_share_limit{job="allotment", resource="etcd_stored_bytes"}', values: 100x60}
+    promql_expr_test:
+      - eval_time: 30m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 40m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="AllotmentTeamQuotaFull"}', value: 1}
+          - {labels: '{alertname="AllotmentEtcdFilling"}', value: 1}
+
+  - name: a snapshot is not refreshed, and another loses its data
+    interval: 1m
+    input_series:
+      - {series: 'allot_controllers_leads{job="allotment"}', values: 1x60}
+      - {series: 'allot_snapshot_deadline_timestamp_seconds{job="allotment"}', values: 0x9 1200x50}
+      - {series: 'allot_lost_snapshots{job="allotment"}', values: 0x19 1x40}
+    promql_expr_test:
+      - eval_time: 22m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 30m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="AllotmentSnapshotStale"}', value: 1}
+          - {labels: '{alertname="AllotmentSnapshotLost"}', value: 1}

@@ -51,12 +51,14 @@ pub(super) async fn run(target: &Target, command: QuotaCommand) -> Outcome {
 
 pub(super) async fn top_teams(platform: &PlatformClient, arguments: &Top) -> Outcome {
     let mut teams = team_list::list::<Project>(platform).await?;
+    let has_teams = !teams.is_empty();
     teams.retain(|team| arguments.namespace.as_ref().is_none_or(|namespace| team.namespace == *namespace));
     team_list::count_clusters(platform, &mut teams).await;
     output::data(&match arguments.output {
         TopFormat::Json if arguments.watch.is_some() => json!({"teams": teams}).to_string(),
         TopFormat::Json => output::json(&json!({"teams": teams}))?,
-        _ if teams.is_empty() => "No teams found. An operator can run `allot create team NAME`.".to_owned(),
+        _ if !has_teams => team_list::explain_absence(platform).await.to_owned(),
+        _ if teams.is_empty() => "None of the teams that you can see has this namespace.".to_owned(),
         _ => team::usage_table(&teams),
     })
 }

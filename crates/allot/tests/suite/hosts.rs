@@ -7,16 +7,22 @@ use allotment_api::hosts::{self, HostConfig};
 use allotment_api::names::{API_VERSION, FORCE_DELETE, HOST_USAGE, PLANES_NAMESPACE};
 use allotment_api::requests::{Cluster, ClusterProvider, ExistingConfig};
 use allotment_api::traits::{ADMINISTRATORS_ONLY, COMPUTE, VIRTUAL};
+use allotment_controllers::providers::host_role;
+use allotment_fields::Fields as _;
 use k8s_openapi::api::core::v1::{Node, Secret};
+use k8s_openapi::api::networking::v1::IngressClass;
+use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
+use kube::config::{AuthInfo, Kubeconfig};
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
 use crate::create_cluster::check_command;
 use crate::harness::{
-    Server, TestEnv, allot, client, client_from, code, create, create_namespace, external_only, kube_apiserver_in_soak,
-    retry_forbidden, wait_for,
+    Server, TestEnv, allot, client, client_from, code, create, create_namespace, embedded_only, external_only,
+    is_external, kube_apiserver_in_soak, retry_forbidden, wait_for,
 };
+use crate::monitoring::{token_with_role, wait_for_lines};
 use crate::permissions::restricted_kubeconfig;
 
 pub(crate) struct Fixture {
@@ -275,8 +281,78 @@ async fn unisolated_host_denies_tenants_on_every_path() {
 #[ignore = "needs kube-apiserver"]
 async fn controllers_create_the_in_cluster_host() {
     external_only!("only `allot controllers` has the flag");
-    let fixture = Fixture::with_flags(&["--in-cluster-host"]).await;
+    let flags = ["--in-cluster-host", "--in-cluster-host-flag=--domain=apps.example.com"];
+    let fixture = Fixture::with_flags(&flags).await;
     let host = wait_for(&fixture.hosts, "in-cluster", |host| host.spec.host.in_cluster).await;
     let provider = Api::<ClusterProvider>::all(fixture.admin.clone()).get(&host.spec.provider_ref).await;
     assert_eq!(provider.expect("the provider exists").spec.package, hosts::PACKAGE);
+
+    // The ingress controller is installed after the platform.
+    let metadata = json!({"name": "late", "annotations": {"meta.helm.sh/release-namespace": "proxies"}});
+    let class = json!({"metadata": metadata, "spec": {"controller": "example.com/proxy"}});
+    create(&Api::<IngressClass>::all(fixture.admin.clone()), class).await;
+    let role = host_role::objects().into_iter().find(|it| it.text("kind") == "ClusterRole").expect("a role");
+    let role: Value = serde_json::from_str(&role.to_string()).expect("JSON");
+    let role = create(&Api::<ClusterRole>::all(fixture.admin.clone()), role).await;
+    let binding = json!({"metadata": {"name": "host"}, "roleRef": {"kind": "ClusterRole", "name": role.name_any()},
+        "subjects": [{"kind": "ServiceAccount", "name": "allot-controllers", "namespace": "allot-system"}]});
+    create(&Api::<ClusterRoleBinding>::all(fixture.admin.clone()), binding).await;
+
+    let host = wait_for(&fixture.hosts, "in-cluster", |host| host.spec.ingress.is_some()).await;
+    let ingress = json!(host.spec.ingress);
+    assert_eq!(ingress["domain"], "apps.example.com");
+    assert_eq!([&ingress["classes"], &ingress["namespaces"]], [&json!(["late"]), &json!(["proxies"])]);
+}
+
+#[tokio::test]
+async fn empty_shared_service_withdraws_the_others() {
+    embedded_only!("the CLI behaves the same in both modes");
+    let fixture = Fixture::new().await;
+    let kept = json!({"namespace": "data", "name": "db", "requestNamespaces": ["shop"]});
+    let spec = json!({"providerRef": "virtual", "host": {"kubeconfigRef": {"name": "none"}},
+        "sharedServices": [kept, {"namespace": "data", "name": "cache"}]});
+    create(&fixture.hosts, json!({"metadata": {"name": "lab"}, "spec": spec})).await;
+
+    fixture.check("create host lab --shared-service= --shared-service=data/db", 1, "host lab is not ready");
+    let host = fixture.hosts.get("lab").await.expect("the host");
+    assert_eq!(json!(host.spec.shared_services), json!([kept]));
+}
+
+#[tokio::test]
+async fn person_on_call_sees_a_failed_host_and_no_secret() {
+    kube_apiserver_in_soak!();
+    let fixture = Fixture::new().await;
+    fixture.create_host(&[VIRTUAL, COMPUTE]).await;
+    fixture.report(1, &["Ready", "Connected"]).await;
+    fixture.check("create team shop", 0, "shop");
+    fixture.check("create cluster web -n garden-shop --write-kubeconfig web.kubeconfig", 0, "Created");
+
+    let admin = std::fs::read_to_string(fixture.env.kubeconfig()).expect("the kubeconfig");
+    for (name, role) in [("viewer", "view"), ("on-call", "allotment:on-call")] {
+        let token = token_with_role(&fixture.admin, name, role).await;
+        let mut config = Kubeconfig::from_yaml(&admin).expect("a kubeconfig");
+        config.auth_infos[0].auth_info = Some(AuthInfo { token: Some(token.into()), ..AuthInfo::default() });
+        std::fs::write(fixture.env.path().join(name), json!(config).to_string()).expect("writable");
+    }
+    let on_call = client(&fixture.env.path().join("on-call")).await;
+    retry_forbidden(async || Api::<HostConfig>::all(on_call.clone()).get("lab").await).await;
+
+    fixture.check_as("viewer", "top teams", 0, "You may not list the teams");
+    for (line, code, expect) in [
+        ("get hosts", 0, "ProbeFailed"),
+        ("top teams", 0, "shop"),
+        ("get clusters -A", 0, "garden-shop"),
+        ("explain cluster web -n garden-shop", 0, "web"),
+        ("top", 0, "mcp"),
+        ("doctor", 1, "repair Connected"),
+        ("access web -n garden-shop", 1, "forbidden"),
+        ("delete cluster web -n garden-shop --yes", 1, "forbidden"),
+    ] {
+        let output = fixture.check_as("on-call", line, code, expect);
+        assert!(!output.contains("cannot list"), "{line}: {output}");
+    }
+    assert_eq!(code(Api::<Secret>::all(on_call.clone()).list(&ListParams::default()).await), 403);
+    if !is_external() {
+        wait_for_lines(&on_call, &["allot_failed_hosts 1", "allot_full_hosts 0"]).await;
+    }
 }

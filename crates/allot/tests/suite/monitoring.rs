@@ -18,6 +18,7 @@ const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/monitoring"
 const DASHBOARD: &str = include_str!("../../../../deploy/monitoring/dashboard.json");
 const RULES: &str = include_str!("../../../../deploy/monitoring/alerts.yaml");
 const GUIDE: &str = include_str!("../../../../docs/operations/logs.md");
+const STEPS: &str = include_str!("../../../../docs/operations/on-call.md");
 const ONLY_EMBEDDED: &[&str] = &["apiserver_oidc_issuer_up"];
 /// These need a team with a quota, and are served only with authentication. The tests of quotas read them.
 const OF_TEAMS: &[&str] = &["allot_team_quota", "allot_team_usage"];
@@ -87,7 +88,7 @@ pub(crate) async fn token_with_role(admin: &Client, name: &str, role: &str) -> S
 }
 
 /// Waits until the metrics contain each of `lines`, and returns them.
-async fn wait_for_lines(client: &Client, lines: &[&str]) -> String {
+pub(crate) async fn wait_for_lines(client: &Client, lines: &[&str]) -> String {
     eventually(async || {
         let text = scrape(client).await.expect("metrics");
         match lines.iter().find(|line| !text.lines().any(|found| found == **line)) {
@@ -162,6 +163,18 @@ async fn metrics_follow_a_grant_and_its_revocation() {
         r#"allot_decisions_total{kind="AccessRequest",outcome="Revoked"} 1"#,
     ];
     wait_for_lines(&admin, &revoked).await;
+}
+
+#[test]
+fn each_alert_links_to_its_steps() {
+    embedded_only!("it needs no platform");
+    let alerts: Vec<&str> = RULES.split("- alert: ").skip(1).collect();
+    assert_eq!(alerts.len(), STEPS.matches("\n### ").count());
+    for alert in alerts {
+        let name = alert.lines().next().expect("a name");
+        assert!(alert.contains(&format!("/docs/operations/on-call.md#{}\n", name.to_lowercase())), "{name}");
+        assert!(STEPS.contains(&format!("\n### {name}\n")), "{name}");
+    }
 }
 
 #[test]

@@ -133,6 +133,8 @@ impl ClusterSnapshot {
     pub const FINALIZER: &str = "cluster.openmcp.cloud/snapshot-data";
     /// Annotation with the reason why the objects for `spec.serial` could not be stored. The earlier ones stay.
     pub const REPLACEMENT_FAILURE: &str = "allotment.dev/snapshot-replacement-failure";
+    /// Annotation with the age at which the snapshot counts as stale in the metrics, as a Go duration.
+    pub const MAX_AGE: &str = "allotment.dev/max-age";
     /// Annotation that admission sets: the UID of the Cluster for which it checked the author's access.
     pub const SOURCE_UID: &str = "allotment.dev/snapshot-source-uid";
     /// Annotation that admission sets on an external API server, on a snapshot and on a request for a copy. It proves

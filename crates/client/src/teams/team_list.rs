@@ -34,6 +34,16 @@ pub async fn list<K: Object + Into<TeamSummary>>(platform: &PlatformClient) -> a
     list_own::<K>(platform).await
 }
 
+/// Says why [`list`] has returned no Project.
+pub async fn explain_absence(platform: &PlatformClient) -> &'static str {
+    match platform.list::<Project>(None, PAGE_SIZE).await {
+        Err(ListError::Forbidden(_)) => {
+            "You may not list the teams, and are a member of none. Ask an administrator for the role allotment:on-call."
+        }
+        _ => "No teams found. An administrator can run `allot create team NAME`.",
+    }
+}
+
 /// Counts the clusters of the teams whose status has no usage, as far as the user can list them.
 pub async fn count_clusters(platform: &PlatformClient, teams: &mut [TeamSummary]) {
     let all = Noun::CLUSTER.names(platform, None).await.ok();

@@ -24,6 +24,8 @@ pub(super) struct ReconcileMetrics {
     results: Family<Labels<2>, Counter>,
     durations: Family<Labels<1>, Histogram>,
     queues: Vec<(&'static str, Arc<dyn AnyQueue>)>,
+    /// The syncers start and stop with their hosts, so they are not among the measured controllers.
+    pub(super) sync_errors: Counter,
 }
 
 impl Default for ReconcileMetrics {
@@ -32,6 +34,7 @@ impl Default for ReconcileMetrics {
             results: Family::default(),
             durations: Family::<Labels<1>, Histogram>::new_with_constructor(|| Histogram::new(DURATION_BUCKETS)),
             queues: Vec::new(),
+            sync_errors: Counter::default(),
         }
     }
 }
@@ -58,6 +61,7 @@ impl ReconcileMetrics {
         registry.register("reconcile", "Reconciles, by controller and result", self.results.clone());
         registry.register("reconcile_duration_seconds", "Duration of reconciles", self.durations.clone());
         registry.register("reconcile_panics", "Reconciles that panicked", panics);
+        registry.register("sync_errors", "Failed attempts to sync an object with a host", self.sync_errors.clone());
         registry.register("workqueue_depth", "Objects that wait for a reconcile or are being reconciled", depths);
     }
 }

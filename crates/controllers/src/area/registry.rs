@@ -246,6 +246,11 @@ impl Controllers {
         self.queues.iter().map(|queue| queue.panics()).sum()
     }
 
+    /// Counts a failed attempt to sync an object with a host.
+    pub fn count_sync_error(&self) {
+        self.metrics.sync_errors.inc();
+    }
+
     /// Adds the metrics of reconciles and queues to `registry`.
     pub(crate) fn observe_reconciles(&self, registry: &mut prometheus_client::registry::Registry) {
         self.metrics.observe(registry);

@@ -10,4 +10,6 @@ mod record;
 
 pub use current::CurrentInstance;
 pub use fence::{Fence, FenceError, RecordKind};
-pub use record::{confirm_access, parse_instance, read_instance, render_instance, replace_instance, take_over};
+pub use record::{
+    INSTANCE_CONFIG_MAP, confirm_access, parse_instance, read_instance, render_instance, replace_instance, take_over,
+};

@@ -9,7 +9,8 @@ use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt as _};
 use serde_json::{Value, json};
 
-const NAME: &str = "allot-instance";
+/// The name of the record in the system namespace.
+pub const INSTANCE_CONFIG_MAP: &str = "allot-instance";
 const ID: &str = "id";
 const RESTORED_AT: &str = "restoredAt";
 const TAKE_OVER: &str = "takeOver";
@@ -17,7 +18,11 @@ const ACCESS_SUSPENDED: &str = "accessSuspended";
 
 /// Reads the instance. Without a record, the platform was never restored.
 pub async fn read_instance(platform: &Client) -> kube::Result<Instance> {
-    Ok(with_timeout(config_maps(platform).get_opt(NAME)).await?.as_ref().map(parse_instance).unwrap_or_default())
+    Ok(with_timeout(config_maps(platform).get_opt(INSTANCE_CONFIG_MAP))
+        .await?
+        .as_ref()
+        .map(parse_instance)
+        .unwrap_or_default())
 }
 
 /// Records a restored instance. Repeating the call keeps a takeover or a confirmation that came in between.
@@ -41,7 +46,7 @@ pub async fn confirm_access(platform: &Client) -> kube::Result<()> {
 /// Returns the ConfigMap of an instance.
 pub fn render_instance(instance: &Instance) -> ConfigMap {
     let data = fields(instance).into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?)));
-    let metadata = ObjectMeta { name: Some(NAME.to_owned()), ..ObjectMeta::default() };
+    let metadata = ObjectMeta { name: Some(INSTANCE_CONFIG_MAP.to_owned()), ..ObjectMeta::default() };
     ConfigMap { metadata, data: Some(data.collect()), ..ConfigMap::default() }
 }
 
@@ -60,7 +65,7 @@ pub fn parse_instance(map: &ConfigMap) -> Instance {
 pub(super) async fn create_instance(platform: &Client, instance: &Instance) -> kube::Result<Instance> {
     let api = config_maps(platform);
     let stored = match with_timeout(api.create(&PostParams::default(), &render_instance(instance))).await {
-        Err(error) if is_conflict(&error) => with_timeout(api.get(NAME)).await?,
+        Err(error) if is_conflict(&error) => with_timeout(api.get(INSTANCE_CONFIG_MAP)).await?,
         created => created?,
     };
     Ok(parse_instance(&stored))
@@ -74,7 +79,7 @@ fn fields(instance: &Instance) -> [(&'static str, Option<String>); 4] {
 
 async fn patch(platform: &Client, data: Value) -> kube::Result<()> {
     let patch = Patch::Merge(json!({"data": data}));
-    with_timeout(config_maps(platform).patch(NAME, &PatchParams::default(), &patch)).await.map(drop)
+    with_timeout(config_maps(platform).patch(INSTANCE_CONFIG_MAP, &PatchParams::default(), &patch)).await.map(drop)
 }
 
 fn config_maps(platform: &Client) -> Api<ConfigMap> {

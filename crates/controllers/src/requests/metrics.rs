@@ -45,6 +45,7 @@ pub(crate) fn observe(controllers: &Controllers, registry: &mut Registry) {
         gauge.inc();
     }
     registry.register("clusters", "Clusters, by their Ready condition", clusters);
+    super::outages::observe(&state, registry);
 
     if let Some(decisions) = &state.decisions {
         registry.register("decisions", "Grants, denials and revocations", decisions.counts());

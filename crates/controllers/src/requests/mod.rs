@@ -5,6 +5,7 @@ pub(crate) mod cache;
 pub(crate) mod hosts;
 mod lifetimes;
 pub(crate) mod metrics;
+mod outages;
 mod scheduler;
 mod setup;
 pub(crate) mod snapshot_volumes;

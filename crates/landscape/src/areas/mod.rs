@@ -11,6 +11,7 @@ pub(crate) mod gardener;
 mod generate;
 pub(crate) mod hosts;
 pub(crate) mod nodes;
+mod on_call;
 mod permissions;
 mod rbac;
 pub(crate) mod releases;

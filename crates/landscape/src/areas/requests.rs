@@ -86,7 +86,7 @@ pub(crate) const AREA: Area = Area {
     extra_webhooks: provider_webhooks,
 };
 
-/// Returns the roles for requesters. None can write Clusters or Grants, which would bypass the scheduler.
+/// Returns the roles for requesters and for people on call. None can write Clusters or Grants, which would bypass the scheduler.
 fn roles() -> Roles {
     const PURPOSES_VIEW: &str = "allotment:purposes-view";
     let visible =
@@ -112,6 +112,7 @@ fn roles() -> Roles {
                 &[ClusterSnapshot::USE_VERB],
             ),
             cluster_role(PURPOSES_VIEW, None, GROUP, &["purposes"], &read),
+            super::on_call::role(),
         ],
         bindings: vec![bind_to_authenticated(PURPOSES_VIEW)],
     }

@@ -44,6 +44,11 @@ impl Reconcile for Dispatcher {
         let is_event = matches!(&work, Work::Object(source) if source.kind == Kind::Event);
         let Some((_worker, priority)) = state.lanes.enter(&key.name, is_event).await else { return Ok(Next::Change) };
         let result = Box::pin(self.run(&state, work.clone(), priority)).await;
+        if result.as_ref().is_err_and(|error| !error.is_race())
+            && let Some(controllers) = self.syncer.leader.controllers()
+        {
+            controllers.count_sync_error();
+        }
         // While its cluster is not served, the work does not run, and asks for a retry without a delay.
         if result.as_ref().is_ok_and(|next| *next != Next::After(Duration::ZERO)) {
             state.first_pass.complete(key);
