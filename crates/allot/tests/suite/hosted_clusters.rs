@@ -143,20 +143,28 @@ async fn probe_fails_only_after_a_second_failed_pull() {
     patch(&fixture.hosts, "lab", json!({"spec": {"quota": {"pods": 9}}})).await;
     let waiting = json!({"containerStatuses": [{"name": "main", "image": "busybox", "imageID": "", "ready": false,
         "restartCount": 0, "state": {"waiting": {"reason": "ImagePullBackOff"}}}]});
-    let pod = fixture.report("probe", &waiting).await;
-    let namespace = pod.namespace().expect("a namespace");
-    let events = Api::<Event>::namespaced(fixture.host.clone(), &namespace);
-    let involved = json!({"kind": "Pod", "namespace": namespace, "name": pod.name_any(), "uid": pod.uid()});
-    let failed_at = Timestamp::now() - Duration::from_secs(60);
-    let event = json!({"metadata": {"name": "pull"}, "involvedObject": involved, "type": "Warning", "reason": "Failed",
-        "message": "connection reset", "firstTimestamp": failed_at, "lastTimestamp": failed_at});
-    create(&events, event).await;
+    // The Pod of an earlier probe may still exist.
+    let (events, name) = eventually(async || {
+        let pod = fixture.report("probe", &waiting).await;
+        let namespace = pod.namespace().expect("a namespace");
+        let events = Api::<Event>::namespaced(fixture.host.clone(), &namespace);
+        let involved = json!({"kind": "Pod", "namespace": namespace, "name": pod.name_any(), "uid": pod.uid()});
+        let failed_at = Timestamp::now() - Duration::from_secs(60);
+        let event = json!({"metadata": {"generateName": "pull-"}, "involvedObject": involved, "type": "Warning",
+            "reason": "Failed", "message": "connection reset", "firstTimestamp": failed_at, "lastTimestamp": failed_at});
+        let event = events.create(&PostParams::default(), &serde_json::from_value(event)?).await?;
 
-    // The probe reads the Events every two seconds.
-    tokio::time::sleep(Duration::from_secs(3)).await;
+        // The probe reads the Events every two seconds.
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        let current = Api::<Pod>::namespaced(fixture.host.clone(), &namespace).get(&pod.name_any()).await?;
+        anyhow::ensure!(current.uid() == pod.uid() && current.metadata.deletion_timestamp.is_none(), "it was replaced");
+        anyhow::Ok((events, event.name_any()))
+    })
+    .await;
+
     let listed = run(&fixture.env, "get hosts -o json", "");
     assert!(!listed.contains("cannot pull"), "{listed}");
-    patch(&events, "pull", json!({"message": "not found", "lastTimestamp": Timestamp::now()})).await;
+    patch(&events, &name, json!({"message": "not found", "lastTimestamp": Timestamp::now()})).await;
     fixture.wait_for_output("get hosts -o json", "cannot pull the probe's image: not found").await;
 }
 
