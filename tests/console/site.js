@@ -98,6 +98,11 @@ export class Site {
       const { url = "", method, headers } = incoming;
       const options = { method, headers, agent: false, maxHeaderSize: 4096 };
       const forwarded = request(this.backend + url, options, (response) => {
+        // The browser can leave before the response starts, and a pipeline into a closed stream throws.
+        if (outgoing.destroyed || outgoing.closed) {
+          response.destroy();
+          return;
+        }
         response.headers["referrer-policy"] = "no-referrer";
         pipeline(response, outgoing.writeHead(response.statusCode ?? 502, response.headers), () => {});
       });
