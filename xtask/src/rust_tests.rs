@@ -179,7 +179,9 @@ fn requirements(suite: &str, ignored: Option<&str>) -> Result<Vec<Requirement>> 
     };
 
     let named = Requirement::named_in(reason).unwrap_or_default();
-    requirements.extend(named.into_iter().filter(|it| *it == Root || RARE_PROGRAMS.contains(it)));
+    requirements.extend(
+        named.into_iter().filter(|it| matches!(it, Root | Requirement::Gardener) || RARE_PROGRAMS.contains(it)),
+    );
     Ok(requirements)
 }
 
