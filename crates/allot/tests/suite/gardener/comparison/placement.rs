@@ -58,9 +58,10 @@ async fn both_schedulers_choose_the_same_seeds() {
 
     assert!(placed > 0, "the seed {} leaves nothing to compare", comparison.seed);
 
-    assert_documented("`spec.seedName` names a hidden Seed, or one whose provider the profile does not allow");
-    let mut pinned = filler("pinned", "seed0");
-    pinned["spec"]["cloudProfile"]["name"] = json!("own");
+    assert_documented(
+        "`spec.seedName` names a hidden Seed, or one of another provider if the profile has no `providerTypes`",
+    );
+    let pinned = filler("pinned", "seed0");
     assert_eq!(place(&comparison.garden.admin, &pinned).await, Placement::On("seed0".to_owned()));
     assert_eq!(place(&comparison.platform, &pinned).await, Placement::Rejected);
     comparison.assert_no_surprises();
