@@ -7,15 +7,19 @@ use allotment_api::nodes::names::{HAS_LOCAL_NODES, MAY_USE_LOCAL_NODES, REQUESTE
 use allotment_api::nodes::{Mount, NodePoolSpec, SourceKind};
 use allotment_api::placement::{SeedSpec, ShootCertificate};
 use allotment_api::requests::{AccessRequestSpec, ClusterRequestSpec, ClusterSpec, PurposeSpec};
+use allotment_api::restored;
 use allotment_api::tenancy::names::PROJECT_UIDS;
 use allotment_api::tenancy::{ProjectGroupSpec, ProjectSpec, Quota, SeedBinding};
-use allotment_core::snapshots::signatures::signed_purpose;
+use allotment_core::snapshots::signatures::{id_message, signed_purpose};
+use allotment_core::write::ObjectKey;
 use allotment_fields::Fields as _;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 /// The resource of AccessRequests, whose text leaves out the name.
 pub const ACCESS_REQUESTS: &str = "accessrequests";
+/// The resource of ClusterSnapshots, which need this signature only after a restore.
+pub const SNAPSHOTS: &str = "clustersnapshots";
 
 /// Returns the signed fields of any object but an AccessRequest, or `None` if it needs no signature.
 pub fn signed_fields(resource: &str, object: &Value) -> Option<Value> {
@@ -85,14 +89,28 @@ pub fn signed_fields(resource: &str, object: &Value) -> Option<Value> {
 
 /// Returns the signed text of an object. If its name is still to be generated, the text has the prefix instead.
 pub fn message_of(resource: &str, namespace: &str, object: &Value) -> Option<String> {
+    let id = object.entry("metadata.annotations", restored::ID);
     if resource == ACCESS_REQUESTS {
-        return access_message(namespace, &AccessRequestSpec::deserialize(object.field("spec")).ok()?);
+        let spec = AccessRequestSpec::deserialize(object.field("spec")).ok()?;
+        return Some(with_id(access_message(namespace, &spec)?, id));
     }
+    if resource == SNAPSHOTS {
+        return Some(id_message(&ObjectKey::new(namespace, object.text("metadata.name")), id?));
+    }
+
     let name = match object.text("metadata.name") {
         "" => format!("{}*", object.text("metadata.generateName")),
         name => name.to_owned(),
     };
-    Some(format!("{resource}/{namespace}/{name}/{}", signed_fields(resource, object)?))
+    Some(with_id(format!("{resource}/{namespace}/{name}/{}", signed_fields(resource, object)?), id))
+}
+
+/// Adds the ID of a restored object to its text, because the ID selects the object's identity and data.
+pub fn with_id(text: String, id: Option<&str>) -> String {
+    match id {
+        Some(id) => format!("{text}/id={id}"),
+        None => text,
+    }
 }
 
 /// Returns the text whose signature lets an AccessRequest reach local nodes. It is separate from the request's own

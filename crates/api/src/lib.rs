@@ -7,6 +7,7 @@
 
 #![warn(missing_docs)]
 
+pub mod backups;
 pub mod catalog;
 pub mod controlplanes;
 mod crds;
@@ -19,6 +20,7 @@ pub mod reasons;
 mod reference;
 pub mod releases;
 pub mod requests;
+pub mod restored;
 pub mod state;
 pub mod tenancy;
 pub mod traits;

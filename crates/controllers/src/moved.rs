@@ -13,12 +13,12 @@ pub const MOVED_FROM: &str = allotment_core::metadata::MOVED_FROM;
 
 /// Returns the ID from which providers derive the names of a Cluster's resources: the UID that it was created with.
 pub fn cluster_id(cluster: &Cluster) -> String {
-    cluster.annotations().get(MOVED_FROM).cloned().or_else(|| cluster.uid()).unwrap_or_default()
+    allotment_core::metadata::cluster_id(&cluster.metadata).to_owned()
 }
 
 /// Returns whether providers know a Cluster by `id`, which is the UID that it was created with.
 pub fn has_cluster_id(cluster: &Cluster, id: &str) -> bool {
-    cluster.annotations().get(MOVED_FROM).or(cluster.metadata.uid.as_ref()).is_some_and(|own| own == id)
+    allotment_core::metadata::cluster_id(&cluster.metadata) == id
 }
 
 /// Returns the former UIDs of the moved AccessRequests in a Cluster that still wait for their new credentials.

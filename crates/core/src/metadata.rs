@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use allotment_api::names;
+use allotment_api::restored::id_of;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use k8s_openapi::jiff::Timestamp;
 use serde::Serialize;
@@ -12,6 +13,11 @@ use crate::write::{Body, Kind, ObjectKey, Write, preconditions};
 
 /// The annotation with the original UID of an object that `allot bootstrap` has moved.
 pub const MOVED_FROM: &str = "cluster.openmcp.cloud/moved-from";
+
+/// Returns the ID from which providers derive the names of a Cluster's resources: the UID that it was created with.
+pub fn cluster_id(cluster: &ObjectMeta) -> &str {
+    annotation(cluster, MOVED_FROM).unwrap_or_else(|| id_of(cluster))
+}
 
 /// Returns whether the object is terminating and has the force-delete annotation.
 pub fn is_forced(metadata: &ObjectMeta) -> bool {

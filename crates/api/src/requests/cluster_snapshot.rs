@@ -190,9 +190,9 @@ impl ClusterSnapshot {
         replaced.or(self.metadata.uid.as_deref()).unwrap_or_default()
     }
 
-    /// Returns the ID of the objects that the spec asks for. It starts with the UID.
+    /// Returns the ID of the objects that the spec asks for. It starts with the snapshot's own ID.
     pub fn desired_data_id(&self) -> String {
-        let uid = self.metadata.uid.clone().unwrap_or_default();
-        self.spec.serial.map_or(uid.clone(), |serial| format!("{uid}-{serial}"))
+        let id = crate::restored::id_of(&self.metadata);
+        self.spec.serial.map_or_else(|| id.to_owned(), |serial| format!("{id}-{serial}"))
     }
 }

@@ -41,15 +41,6 @@ pub struct LoginInfo {
 }
 
 impl LoginInfo {
-    /// Maximum number of earlier URLs that stay valid.
-    const MAX_FORMER_URLS: usize = 16;
-
-    /// Returns the earlier URLs of a server that now has `url`.
-    pub fn urls_before(&self, url: &str) -> Vec<String> {
-        let known = [&self.server.url].into_iter().chain(&self.former_urls);
-        known.filter(|known| *known != url).take(Self::MAX_FORMER_URLS).cloned().collect()
-    }
-
     /// Returns the cause and the fix if no login works outside the platform's cluster.
     pub fn describe_internal_address(&self) -> Option<String> {
         let url = &self.platform.as_ref().filter(|_| self.is_platform_internal)?.url;

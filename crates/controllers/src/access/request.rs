@@ -12,6 +12,7 @@ use std::time::Duration;
 use allotment_api::names::ACCESS_SECRET;
 use allotment_api::reasons::{AccessReason, EventReason};
 use allotment_api::requests::{AccessRequest, Cluster, Leftover};
+use allotment_api::restored::id_of;
 use allotment_core::access::departures::Unbinding;
 use allotment_core::access::people::{account_users, namespaces_of};
 use allotment_core::access::{
@@ -66,7 +67,7 @@ pub(crate) struct AccessController {
     env: Env,
     started: Timestamp,
     token_lifetime_secs: i64,
-    /// The last successful check of the target cluster, by AccessRequest UID.
+    /// The last successful check of the target cluster, by the AccessRequest's ID.
     last_checks: Mutex<BTreeMap<String, LastCheck>>,
     /// Recent prefix obstacles. Waiting requests share one scan this way.
     obstacles: Mutex<BTreeMap<ScanKey, CachedObstacle>>,
@@ -169,11 +170,11 @@ impl AccessController {
     fn decide(&self, key: &ObjectKey, observation: &Observation) -> Option<Decision> {
         let state = self.cache.read();
         let request = state.access.get(key)?.clone();
-        let uid = request.uid().unwrap_or_default();
-        let facts = secret_facts(&state, key, &request, &uid);
+        let facts = secret_facts(&state, key, &request, &request.uid().unwrap_or_default());
         let users = account_users(&state.index, &request);
         // A check from before the users' standing changed says nothing about the account.
-        let looked = self.last_checks().get(&uid).filter(|last| last.users == users).map(|last| last.check);
+        let looked =
+            self.last_checks().get(id_of(&request.metadata)).filter(|last| last.users == users).map(|last| last.check);
         let observed = AccessObserved {
             request: &request,
             inside: match observation {
@@ -208,7 +209,7 @@ impl AccessController {
 
     /// Records the result of a completed reconcile: the target cluster is in sync or no longer exists.
     fn record_check(&self, request: &AccessRequest, users: Option<String>, observation: &Observation) {
-        let uid = request.uid().unwrap_or_default();
+        let uid = id_of(&request.metadata).to_owned();
         match observation {
             Observation::Read(_) => {
                 // A new leader checks every request at once. Backdating spreads the repetitions of those checks.
@@ -242,7 +243,7 @@ impl AccessController {
         target: &TargetCluster,
         namespaces: &std::collections::BTreeSet<String>,
     ) -> Observation {
-        let uid = request.uid().unwrap_or_default();
+        let uid = id_of(&request.metadata).to_owned();
         let attempt = async {
             let Some(admin) = self.admin(target).await? else { return Ok(Observation::Gone) };
             let endpoint = self.digest(request, &admin.endpoint);
@@ -335,7 +336,7 @@ impl AccessController {
         let Some(before) = self.cluster(&left.cluster) else { return Ok(()) };
         let mut after = Cluster::clone(&before);
         let status = after.status.get_or_insert_default();
-        let uid = request.uid().unwrap_or_default();
+        let uid = id_of(&request.metadata).to_owned();
         if status.leftovers.iter().all(|leftover| leftover.uid != uid) {
             status.leftovers.push(Leftover {
                 access_request: format!("{}/{}", request.namespace().unwrap_or_default(), request.name_any()),
@@ -411,7 +412,7 @@ impl AccessController {
                     let Some(admin) = self.admin(&cluster).await? else { continue };
                     let Some(id) = self.cluster(&cluster).as_deref().map(cluster_id) else { continue };
                     rbac::set_cluster_id(takes.iter_mut().chain(&mut gives), &id);
-                    let access_uid = request.uid().unwrap_or_default();
+                    let access_uid = id_of(&request.metadata).to_owned();
                     // A change that was planned from a stale cache can undo what the last check saw.
                     self.last_checks().remove(&access_uid);
                     let record = ChangedCluster { key: cluster.key.clone(), access_uid: access_uid.clone() };
@@ -455,7 +456,7 @@ impl AccessController {
                 }
                 AccessPlan::RemoveFinalizer(write) => {
                     self.executor.apply(&write).await?;
-                    self.last_checks().remove(&request.uid().unwrap_or_default());
+                    self.last_checks().remove(id_of(&request.metadata));
                     return Ok(Next::Change);
                 }
                 AccessPlan::Unbind { cluster, users, write } => {

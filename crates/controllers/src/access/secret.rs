@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use allotment_api::names::{ACCESS_REQUEST, ENDPOINT, LIVE_IN, OIDC_SCOPES, access_secret};
 use allotment_api::requests::{AccessRequest, OidcIssuer};
+use allotment_api::restored::id_of;
 use allotment_core::access::TargetCluster;
 use allotment_pki::{Kubeconfig, KubeconfigUser, sha256};
 use base64::Engine as _;
@@ -46,7 +47,7 @@ pub(super) fn empty(request: &AccessRequest, name: &str, cluster: &TargetCluster
         metadata: ObjectMeta {
             name: Some(name.to_owned()),
             namespace: request.namespace(),
-            labels: Some(BTreeMap::from([(ACCESS_REQUEST.to_owned(), request.uid().unwrap_or_default())])),
+            labels: Some(BTreeMap::from([(ACCESS_REQUEST.to_owned(), id_of(&request.metadata).to_owned())])),
             annotations: Some(BTreeMap::from([(LIVE_IN.to_owned(), cluster.uid.clone())])),
             owner_references: request.controller_owner_ref(&()).map(|owner| vec![owner]),
             ..ObjectMeta::default()

@@ -7,6 +7,7 @@ use std::time::Duration;
 use allotment_api::catalog::Shoot;
 use allotment_api::placement::{ShootCertificate, ShootCertificateStatus};
 use allotment_api::reasons::{ConditionType, ShootCertificateReason};
+use allotment_api::restored::id_of;
 use allotment_core::conditions::DesiredCondition;
 use allotment_framework::{ConcurrencyKey, Env, Next, ObjectKey, Operation, Reconcile, ReconcileError, with_timeout};
 use allotment_macros::async_impl;
@@ -89,7 +90,7 @@ impl CertificateController {
             return Err("the Shoot was changed without the platform's admission webhooks; see its status".to_owned());
         }
         let key = PublicKey::from_pem(&spec.public_key).map_err(|error| format!("spec.publicKey: {error}"))?;
-        let issuer = self.cache.admin_issuer(&ObjectKey::of(&shoot.metadata), &spec.shoot_uid).await;
+        let issuer = self.cache.admin_issuer(&ObjectKey::of(&shoot.metadata), id_of(&shoot.metadata)).await;
         let issuer = issuer.map_err(|error| error.to_string())?;
         // Counting from the creation means that a cleared status extends nothing.
         let certificate = issuer.certify(&spec.username, &key, created, spec.expiration_seconds);

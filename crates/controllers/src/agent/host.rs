@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use allotment_api::controlplanes::{self, ComponentKind, ComponentSpec, NestedControlPlane, RuntimeKind, names};
 use allotment_api::nodes::{self, NodePool};
 use allotment_core::agent::Record;
-use allotment_framework::{Env, ObjectKey, Operation, Queue, Synced, Tasks, is_conflict, run_watch, with_timeout};
+use allotment_framework::{Env, ObjectKey, Operation, Queue, Synced, Tasks, is_conflict, run_watch};
 use allotment_machinery::sync::IgnorePoison;
 use allotment_machinery::version::Version;
 use allotment_pki::KeySource;
@@ -23,6 +23,7 @@ use serde_json::json;
 use super::{FIELD_MANAGER, SHOOT_UID_LABEL, records};
 use crate::ControllersBuilder;
 use crate::controlplanes::{ControlPlaneOptions, PlaneObjects, Runtime};
+use crate::instance::first_server;
 
 /// CRD annotation with the UID of the `kube-system` namespace of the platform that runs the controllers.
 const OPERATED_BY: &str = "agent.allotment.dev/operated-by";
@@ -170,8 +171,7 @@ impl Host {
 
     /// Installs or updates the CRDs. Returns false if they belong to another installation.
     async fn claim_crds(&self, needs: &Needs) -> kube::Result<bool> {
-        let platform = with_timeout(Api::<Namespace>::all(self.context.platform.clone()).get("kube-system")).await?;
-        let platform = platform.uid().unwrap_or_default();
+        let platform = first_server(&self.context.platform).await?;
         let crds = Api::<CustomResourceDefinition>::all(self.client.clone());
         let existing = crds.get_metadata_opt(NestedControlPlane::crd_name()).await?;
         if existing.as_ref().is_some_and(|existing| existing.annotations().get(OPERATED_BY) != Some(&platform)) {

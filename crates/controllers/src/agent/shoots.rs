@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_api::catalog::{Shoot, ShootSpec};
+use allotment_api::restored::id_of;
 use allotment_core::agent::workers::{PoolPlan, report_pools};
 use allotment_core::agent::{Observed, Outcome, Plan, PlaneState, Record, Site, decide, shoot_status, technical_id};
 use allotment_core::bypass::held_shoot_message;
@@ -69,7 +70,7 @@ impl ShootController {
         let (shoot, stored) = match (shoot, self.load(key)) {
             (None, None) => return Ok(Step::AWAIT_CHANGE),
             (Some(shoot), None) => return self.adopt(key, &shoot).await,
-            (Some(shoot), Some(stored)) if shoot.uid().as_ref() == Some(&stored.record.shoot_uid) => (shoot, stored),
+            (Some(shoot), Some(stored)) if id_of(&shoot.metadata) == stored.record.shoot_uid => (shoot, stored),
             (_, Some(orphan)) => {
                 self.abandon(key, &orphan).await?;
                 return Ok(Step::Continue(()));
@@ -120,7 +121,8 @@ impl ShootController {
     }
 
     fn new_record(&self, key: &ObjectKey, shoot: &Shoot, site: Site) -> Record {
-        let (state, shoot_uid) = (self.cache.read(), shoot.uid().unwrap_or_default());
+        let state = self.cache.read();
+        let shoot_uid = id_of(&shoot.metadata).to_owned();
         let project = state.projects.iter().find(|(_, project)| project.namespace_name() == key.namespace);
         let hash = uid_hash(&shoot_uid);
         let namespace = technical_id(project.map_or(&key.namespace, |(project, _)| &project.name), &key.name, &hash);

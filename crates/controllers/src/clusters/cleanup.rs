@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use allotment_api::names::CLUSTER_FINALIZER;
 use allotment_api::requests::{AccessRequest, Cluster};
+use allotment_api::restored::id_of;
 use allotment_core::access::released::{
     decide_dedicated_revocation, decide_revocation, mark_accounts_restored, mark_tenant_revoked, released_prefixes,
 };
@@ -199,8 +200,8 @@ impl CleanupController {
         let (active, inactive) = if cached.len() < owners.len() {
             let requests = Api::<AccessRequest>::all(self.client.clone()).list(&ListParams::default()).await?;
             let active = in_use(requests.items.iter().collect());
-            let is_inactive = |uid: String| owners.contains(&uid) && !active.contains(&uid);
-            let inactive = requests.iter().filter(|request| request.uid().is_some_and(is_inactive));
+            let is_inactive = |id: &str| owners.contains(id) && !active.contains(id);
+            let inactive = requests.iter().filter(|request| is_inactive(id_of(&request.metadata)));
             let inactive: Vec<ObjectKey> = inactive.map(|request| ObjectKey::of(&request.metadata)).collect();
             (active, inactive)
         } else {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use allotment_framework::ObjectKey;
 use kube::ResourceExt;
 
+use crate::moved::has_cluster_id;
 use crate::providers::ProviderRegistry;
 use crate::requests::cache::RequestsCache;
 
@@ -18,7 +19,7 @@ pub(crate) async fn remove_stray_records(cache: Arc<RequestsCache>, providers: A
     for provider in providers.built_in() {
         let is_managed = |key: &ObjectKey, uid: &str| {
             cache.read().clusters.get(key).is_some_and(|cluster| {
-                cluster.metadata.uid.as_deref() == Some(uid)
+                has_cluster_id(cluster, uid)
                     && cluster.finalizers().iter().any(|finalizer| finalizer == provider.finalizer())
             })
         };

@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout};
 use super::record::{create_instance, read_instance};
 
 /// The record is read on demand, because the controllers may lack the permission to watch ConfigMaps.
-const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+pub const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The instance that this process belongs to. The default is for controllers without a landscape, and permits everything.
 #[derive(Clone, Default)]

@@ -8,8 +8,10 @@ mod current;
 mod fence;
 mod record;
 
-pub use current::CurrentInstance;
+pub use current::{CurrentInstance, REFRESH_INTERVAL};
 pub use fence::{Fence, FenceError, RecordKind};
+pub(crate) use record::first_server;
 pub use record::{
-    INSTANCE_CONFIG_MAP, confirm_access, parse_instance, read_instance, render_instance, replace_instance, take_over,
+    FIRST_SERVER_CONFIG_MAP, FIRST_SERVER_KEY, INSTANCE_CONFIG_MAP, confirm_access, parse_instance, postpone_restore,
+    read_instance, render_instance, replace_instance, take_over,
 };

@@ -4,13 +4,17 @@ use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_core::instance::Instance;
 use allotment_framework::{is_conflict, with_timeout};
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
 use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt as _};
 use serde_json::{Value, json};
 
 /// The name of the record in the system namespace.
 pub const INSTANCE_CONFIG_MAP: &str = "allot-instance";
+/// The ConfigMap in the system namespace that identifies the first API server of a platform that has left it.
+pub const FIRST_SERVER_CONFIG_MAP: &str = "allot-first-api-server";
+/// Its key with the UID of that server's namespace `kube-system`.
+pub const FIRST_SERVER_KEY: &str = "uid";
 const ID: &str = "id";
 const RESTORED_AT: &str = "restoredAt";
 const TAKE_OVER: &str = "takeOver";
@@ -36,6 +40,27 @@ pub async fn replace_instance(platform: &Client, instance: &Instance) -> kube::R
 /// Requests a takeover of all targets. Fails with 404 if the platform was never restored and has used no target.
 pub async fn take_over(platform: &Client, now: Timestamp) -> kube::Result<()> {
     patch(platform, json!({TAKE_OVER: now.to_string()})).await
+}
+
+/// Moves the times of the restore and its takeover to `time`, so that the objects created until then count as restored.
+pub async fn postpone_restore(platform: &Client, time: Timestamp) -> kube::Result<()> {
+    let taken_over_at = read_instance(platform).await?.taken_over_at;
+    let mut data = json!({RESTORED_AT: time.to_string()});
+    if taken_over_at.is_some_and(|taken_over_at| taken_over_at < time) {
+        data[TAKE_OVER] = json!(time.to_string());
+    }
+    patch(platform, data).await
+}
+
+/// Returns the UID by which Seeds know the platform: that of `kube-system` on its first API server.
+pub(crate) async fn first_server(platform: &Client) -> kube::Result<String> {
+    let record = with_timeout(config_maps(platform).get_opt(FIRST_SERVER_CONFIG_MAP)).await?;
+    if let Some(uid) = record.and_then(|record| record.data?.remove(FIRST_SERVER_KEY)) {
+        return Ok(uid);
+    }
+
+    let system = with_timeout(Api::<Namespace>::all(platform.clone()).get("kube-system")).await?;
+    Ok(system.uid().unwrap_or_default())
 }
 
 /// Ends the suspension of access that a restore has begun.

@@ -14,6 +14,7 @@ use allotment_machinery::sync::IgnorePoison as _;
 
 use crate::area::Controllers;
 use crate::controlplanes::State;
+use crate::moved::cluster_id;
 use crate::providers::control_plane_key;
 
 /// The control planes whose pools have a status that is true in this term.
@@ -37,13 +38,13 @@ impl Confirmations {
 impl Controllers {
     /// Returns the cached pools of a Cluster of the provider `nested`, oldest first.
     pub fn pools_of_cluster(&self, cluster: &Cluster) -> Vec<Arc<NodePool>> {
-        let (Some(uid), Some(cache)) = (&cluster.metadata.uid, self.cache::<State>()) else { return Vec::new() };
-        cache.read().pools_of(&control_plane_key(uid))
+        let Some(cache) = self.cache::<State>() else { return Vec::new() };
+        cache.read().pools_of(&control_plane_key(&cluster_id(cluster)))
     }
 
     /// Returns the UID of the control plane of a Cluster of the provider `nested`.
     pub fn control_plane_uid_of(&self, cluster: &Cluster) -> Option<String> {
-        let key = control_plane_key(cluster.metadata.uid.as_ref()?);
+        let key = control_plane_key(&cluster_id(cluster));
         self.cache::<State>()?.read().control_planes.get(&key)?.metadata.uid.clone()
     }
 
@@ -57,8 +58,7 @@ impl Controllers {
 
     /// Returns whether a Cluster has a local pool that has not confirmed in this term that its start has ended.
     pub fn awaits_nodes(&self, cluster: &Cluster) -> bool {
-        let Some(uid) = &cluster.metadata.uid else { return false };
-        let plane = control_plane_key(uid);
+        let plane = control_plane_key(&cluster_id(cluster));
         let Some(cache) = self.cache::<State>() else { return false };
         self.has_local_pool(&plane) && !cache.queues.confirmed_pools.contains(&plane)
     }

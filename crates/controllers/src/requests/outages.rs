@@ -5,6 +5,7 @@ use allotment_api::reasons::{
     ConditionType, HostCondition, HostReason, LifecycleCondition, LifecycleReason, SnapshotReason,
 };
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterSnapshot};
+use allotment_api::restored::created_at;
 use allotment_core::lifetimes;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt as _;
@@ -69,8 +70,8 @@ fn waking_since(request: &ClusterRequest) -> Option<i64> {
 fn refresh_deadline(snapshot: &ClusterSnapshot) -> Option<i64> {
     let max_age = lifetimes::parse(snapshot.annotations().get(ClusterSnapshot::MAX_AGE)?).unwrap_or_default();
     let taken = snapshot.status.as_ref().and_then(|status| status.content.as_ref()?.taken_at.as_ref());
-    let since = taken.or(snapshot.metadata.creation_timestamp.as_ref())?;
-    Some(since.0.as_second().saturating_add_unsigned(max_age.as_secs()))
+    let since = taken.map(|time| time.0).or(created_at(&snapshot.metadata))?;
+    Some(since.as_second().saturating_add_unsigned(max_age.as_secs()))
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use allotment_api::hosts;
 use allotment_api::names::CLUSTER_NAME;
 use allotment_api::reasons::SnapshotReason;
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterSnapshot, SnapshotContent};
+use allotment_api::restored::id_of;
 use allotment_core::loaded_images::LoadedImages;
 use allotment_core::metadata::{annotation, has_finalizer, is_forced, whole_seconds};
 use allotment_core::requests::{copied_snapshot, is_provisioned};
@@ -86,6 +87,9 @@ impl Reconcile for SnapshotController {
         let Some((mut snapshot, store)) = self.cached(key).zip(self.runtime.tenants().snapshots()) else {
             return Ok(Next::Change);
         };
+        if self.cache.read().index.has_forged_id(&snapshot) {
+            return self.hold(&snapshot).await;
+        }
         if snapshot.metadata.deletion_timestamp.is_some() {
             return self.finalize(store, key).await;
         }
@@ -176,7 +180,7 @@ impl SnapshotController {
         is_selected: impl Fn(&str) -> bool,
         may_wait: bool,
     ) -> Result<bool, ReconcileError> {
-        let uid = snapshot.uid().unwrap_or_default();
+        let uid = id_of(&snapshot.metadata).to_owned();
         let listed = if snapshot.spec.serial.is_some() {
             store.list().await.map_err(ReconcileError::other)?
         } else {
@@ -258,11 +262,21 @@ impl SnapshotController {
             self.report(snapshot, &desired_while_deleting(snapshot, &obstacle, now)).await?;
             return Ok(Next::After(RETRY_INTERVAL));
         }
-        if has_finalizer(metadata, ClusterSnapshot::FINALIZER) {
-            let mut desired = snapshot.clone();
-            desired.finalizers_mut().retain(|name| name != ClusterSnapshot::FINALIZER);
-            self.update(snapshot, &desired).await?;
+        self.remove_finalizer(snapshot).await
+    }
+
+    /// Leaves alone the data that a forged ID leads to. The sweep releases the snapshot's own data once it is deleted.
+    async fn hold(&self, snapshot: &ClusterSnapshot) -> Result<Next, ReconcileError> {
+        if snapshot.metadata.deletion_timestamp.is_some() {
+            return self.remove_finalizer(snapshot).await;
         }
+        Ok(Next::Change)
+    }
+
+    async fn remove_finalizer(&self, snapshot: &ClusterSnapshot) -> Result<Next, ReconcileError> {
+        let mut desired = snapshot.clone();
+        desired.finalizers_mut().retain(|name| name != ClusterSnapshot::FINALIZER);
+        self.update(snapshot, &desired).await?;
         Ok(Next::Change)
     }
 

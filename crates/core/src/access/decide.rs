@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use allotment_api::names;
 use allotment_api::reasons::{AccessReason, Verdict};
 use allotment_api::requests::{AccessInfo, AccessRequest, AccessType, OidcIssuer, SecretRef};
+use allotment_api::restored::id_of;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
@@ -41,7 +42,10 @@ const MAX_NAME_BYTES: usize = 240;
 /// Returns the next step for an AccessRequest.
 pub fn decide_access(index: &RequestIndex, observed: &AccessObserved<'_>) -> AccessPlan {
     let request = observed.request;
-    let Some(uid) = request.metadata.uid.as_deref() else { return AccessPlan::Done { again: None } };
+    let uid = id_of(&request.metadata);
+    if uid.is_empty() {
+        return AccessPlan::Done { again: None };
+    }
     if request.metadata.deletion_timestamp.is_some() {
         return revoke(index, observed, None).unwrap_or_else(|| finish_deletion(request));
     }

@@ -18,6 +18,7 @@ use std::collections::BTreeMap;
 use allotment_api::names::{self, access_secret};
 use allotment_api::reasons::{AccessReason, ConditionType};
 use allotment_api::requests::{AccessRequest, AccessType};
+use allotment_api::restored::id_of;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
@@ -55,7 +56,7 @@ pub(crate) fn fulfil(
     // Kubernetes fills Secrets of other types, for example with the token of a ServiceAccount that they name.
     let owned = observed.secret.filter(|secret| secret.owned && secret.opaque);
     let Some(secret) = owned else {
-        let uid = request.metadata.uid.as_deref().unwrap_or_default();
+        let uid = id_of(&request.metadata);
         return AccessPlan::MakeSecret { cluster: allowed.target.clone(), secret: secret_name(request, uid) };
     };
     let rbac = || secret_rbac(request, provider, &secret.name);

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use allotment_api::names;
 use allotment_api::reasons::AccessReason;
 use allotment_api::requests::{AccessRequest, AccessSubject, AccessType, ClusterRequest, SubjectKind};
+use allotment_api::restored::created_at;
 use allotment_api::tenancy::names::{CREATOR, team_of_invited};
 use allotment_api::tenancy::{InvitationState, Role};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -84,7 +85,7 @@ pub(super) fn check(index: &RequestIndex, request: &AccessRequest) -> Result<(),
 /// Its requester then meant an earlier cluster with that name. One user's manifests keep working together, and so does
 /// a token without a holder, which only the readers of its new Secret get.
 pub fn is_for_earlier_cluster(access: &AccessRequest, cluster: &ClusterRequest) -> bool {
-    let is_older = access.metadata.creation_timestamp < cluster.metadata.creation_timestamp;
+    let is_older = created_at(&access.metadata) < created_at(&cluster.metadata);
     if !is_older || holder_of(access).is_none() {
         return false;
     }
@@ -267,7 +268,7 @@ pub(super) fn team_of<'a>(index: &'a RequestIndex, request: &AccessRequest) -> O
 fn has_login(index: &RequestIndex, request: &AccessRequest, team: &str, user: &str) -> bool {
     let Some(team) = index.team(team) else { return false };
     // A later team with the same name must not inherit the access.
-    if request.metadata.creation_timestamp < team.project.metadata.creation_timestamp {
+    if created_at(&request.metadata) < created_at(&team.project.metadata) {
         return false;
     }
     team.project.spec.invitations.iter().any(|it| it.user == user && it.state != InvitationState::Ended)

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use allotment_api::names::{self, provider_access_finalizer};
 use allotment_api::requests::{AccessBy, AccessRequest, Cluster, Leftover};
+use allotment_api::restored::id_of;
 use allotment_fields::Fields as _;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
@@ -37,7 +38,7 @@ pub fn active_uids<'a>(
     };
     requests
         .filter(is_active)
-        .filter_map(|request| request.metadata.uid.clone())
+        .map(|request| id_of(&request.metadata).to_owned())
         .filter(|uid| owner_uids.contains(uid))
         .collect()
 }
@@ -81,7 +82,7 @@ pub(crate) fn provider_leftovers(
         let access = ObjectKey::parse(&leftover.access_request).and_then(|key| index.access.get(&key));
         access.is_some_and(|access| {
             // On a terminating request the platform removes the provider's finalizer, so its absence proves nothing.
-            access.metadata.uid.as_deref() == Some(&leftover.uid)
+            id_of(&access.metadata) == leftover.uid
                 && access.metadata.deletion_timestamp.is_none()
                 && !has_finalizer(&access.metadata, &finalizer)
         })

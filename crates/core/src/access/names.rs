@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use allotment_api::names;
 use allotment_api::requests::{AccessRequest, Cluster, Tenant};
+use allotment_api::restored::id_of;
 
 use super::remote_objects::object_name;
 use crate::requests::{RequestIndex, is_well_formed, owns};
@@ -47,9 +48,8 @@ pub fn names_allowed(index: &RequestIndex, key: &ObjectKey, cluster_uid: &str, u
 
 fn names_for_account(index: &RequestIndex, cluster: &Cluster, cluster_uid: &str, account: &str) -> NamesAllowed {
     let active = index.access_keys.live.get(cluster_uid).into_iter().flatten();
-    let found = active
-        .filter_map(|key| index.access.get(key))
-        .find(|access| access.metadata.uid.as_deref().is_some_and(|uid| object_name(uid) == account));
+    let found =
+        active.filter_map(|key| index.access.get(key)).find(|access| object_name(id_of(&access.metadata)) == account);
     found.map_or(NamesAllowed::Unknown, |access| names_for_access_request(index, cluster, access))
 }
 

@@ -7,6 +7,7 @@ use allotment_api::hosts::FINALIZER as VIRTUAL_FINALIZER;
 use allotment_api::names::{self, LOCAL_FINALIZER};
 use allotment_api::reasons::AccessReason;
 use allotment_api::requests::{AccessRequest, AccessSubject, Cluster, SubjectKind};
+use allotment_api::restored::id_of;
 use k8s_openapi::jiff::Timestamp;
 
 use super::TargetCluster;
@@ -54,7 +55,7 @@ pub fn personal_grant(
     if request.metadata.deletion_timestamp.is_some() || !is_active || !is_granted(request) {
         return Err("it is not granted".to_owned());
     }
-    let uid = request.metadata.uid.as_deref().unwrap_or_default();
+    let uid = id_of(&request.metadata);
     let mut groups = Vec::new();
     if subject.kind == SubjectKind::Group {
         groups.push(subject.name.clone());

@@ -9,6 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::requests::{AccessRequest, Cluster};
+use allotment_api::restored::id_of;
 use k8s_openapi::jiff::Timestamp;
 
 use super::decide::is_granted;
@@ -194,7 +195,7 @@ fn shared_table(index: &RequestIndex, cluster: &Cluster, cluster_uid: &str) -> T
 
 fn identity<'a>(index: &RequestIndex, cluster: &'a Cluster, access: &'a AccessRequest) -> Option<Identity<'a>> {
     let metadata = &access.metadata;
-    let account = object_name(metadata.uid.as_deref()?);
+    let account = object_name(id_of(metadata));
     let (prefix, owner) = match names_for_access_request(index, cluster, access) {
         NamesAllowed::Any => (ANY.to_owned(), metadata.namespace.as_deref().unwrap_or_default()),
         NamesAllowed::Prefix { prefix, .. } => {

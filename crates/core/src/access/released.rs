@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use allotment_api::names::{ACCESS_NAMESPACE, POD_TOKENS_ACCOUNT, TENANT_REVOKED};
 use allotment_api::requests::{Cluster, DeletionPolicy};
+use allotment_api::restored::id_of;
 use allotment_fields::Fields as _;
 use serde_json::Value;
 
@@ -105,7 +106,7 @@ pub fn decide_dedicated_revocation<'a>(
 ) -> Revocation<'a> {
     let active = index.access_keys.live.get(cluster_uid).into_iter().flatten();
     let kept: Vec<String> =
-        active.filter_map(|key| index.access.get(key)?.metadata.uid.as_deref()).map(object_name).collect();
+        active.filter_map(|key| Some(id_of(&index.access.get(key)?.metadata))).map(object_name).collect();
     let is_platform_account = |account: &Value, name: &str| {
         account.text("metadata.namespace") == ACCESS_NAMESPACE && account.text("metadata.name") == name
     };

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use allotment_api::names;
 use allotment_api::reasons::AccessReason;
 use allotment_api::requests::{AccessRequest, AccessType};
+use allotment_api::restored::id_of;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 
@@ -87,7 +88,7 @@ fn revoke_platform_access(observed: &AccessObserved<'_>, reason: Option<AccessRe
 fn left_behind(request: &AccessRequest, cluster: TargetCluster) -> LeftBehind {
     let access = request.status.as_ref().and_then(|status| status.access.as_ref());
     let not_after = access.and_then(|access| access.not_after.as_ref());
-    let uid = request.metadata.uid.as_deref().unwrap_or_default();
+    let uid = id_of(&request.metadata);
     let what = match access.map(|access| access.type_) {
         Some(AccessType::Oidc) => LeftoverObjects::Bindings(remote_objects::object_name(uid)),
         Some(AccessType::Token) | None => LeftoverObjects::ServiceAccount(remote_objects::service_account(uid)),

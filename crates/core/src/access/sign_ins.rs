@@ -10,6 +10,7 @@ use std::time::Duration;
 use allotment_api::names;
 use allotment_api::reasons::AccessReason;
 use allotment_api::requests::{AccessRequest, AccessSubject, SubjectKind};
+use allotment_api::restored::created_at;
 use allotment_api::tenancy::names::team_of_invited;
 use k8s_openapi::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -205,7 +206,7 @@ pub(super) fn suspension_time(index: &RequestIndex, request: &AccessRequest) -> 
     }
     let last = match SignIns::of(request).ok()?.0.get(&holder.name) {
         Some(sign_in) => sign_in.at,
-        None => request.metadata.creation_timestamp.as_ref()?.0,
+        None => created_at(&request.metadata)?,
     };
     Some(after(last, timeout(index, request)))
 }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use allotment_api::names;
 use allotment_api::requests::{AccessRequest, AccessSubject};
+use allotment_api::restored::id_of;
 use allotment_fields::Fields as _;
 use k8s_openapi::jiff::Timestamp;
 
@@ -56,7 +57,7 @@ pub fn due_revocation(index: &RequestIndex, request: &AccessRequest, now: Timest
         return None;
     }
     let extent = extent(index, request, &cluster, now)?;
-    Some(DueRevocation { cluster, uid: request.metadata.uid.clone()?, extent })
+    Some(DueRevocation { cluster, uid: id_of(&request.metadata).to_owned(), extent })
 }
 
 fn extent(index: &RequestIndex, request: &AccessRequest, cluster: &TargetCluster, now: Timestamp) -> Option<Extent> {

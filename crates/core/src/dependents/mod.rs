@@ -17,7 +17,7 @@ use allotment_api::requests::{Cluster, DeletionPolicy};
 
 use crate::agent::hosting_cluster;
 use crate::controlplanes::SecretKind;
-use crate::metadata::{MOVED_FROM, annotation, has_finalizer};
+use crate::metadata::{cluster_id, has_finalizer};
 use crate::providers::gardener::{WORKERLESS_SUFFIX, shoot_name};
 use crate::requests::RequestIndex;
 use crate::write::ObjectKey;
@@ -179,8 +179,7 @@ impl RequestIndex {
         let names = [reference.profile.as_str()].into_iter().chain(reference.profile.strip_suffix(WORKERLESS_SUFFIX));
         let config = names.map(named).find(|config| self.links.configs.contains_key(config));
         let config = config.unwrap_or_else(|| named(&reference.profile));
-        let uid = annotation(metadata, MOVED_FROM).or(metadata.uid.as_deref());
-        if let Some(hash) = self.links.uid_hash.zip(uid).map(|(hash, uid)| hash(uid)) {
+        if let Some(hash) = self.links.uid_hash.map(|hash| hash(cluster_id(metadata))) {
             let plane = format!("c-{hash}");
             links.extend(KEYS.map(|kind| Item::Secret(ObjectKey::new(PLANES_NAMESPACE, kind.name(&plane)))));
             if let Some(Item::Namespace(project)) = self.links.configs.get(&config) {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use allotment_api::names::{CLUSTERS_NAMESPACE, SYSTEM_NAMESPACE};
 use allotment_api::requests::{Cluster, ClusterRequest, PurposeSpec};
+use allotment_api::restored::created_at;
 use allotment_machinery::duration::Duration as GoDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
@@ -44,27 +45,27 @@ pub fn of(request: &ClusterRequest) -> Option<Duration> {
 
 /// Returns the time at which a request's lifetime ends.
 pub fn deadline(request: &ClusterRequest) -> Option<Timestamp> {
-    request.metadata.creation_timestamp.as_ref()?.0.checked_add(of(request)?).ok().map(whole_seconds)
+    created_at(&request.metadata)?.checked_add(of(request)?).ok().map(whole_seconds)
 }
 
 /// Returns the time since a request's creation, according to the wall clock.
 pub fn age(request: &ClusterRequest, now: Timestamp) -> Duration {
-    let created = request.metadata.creation_timestamp.as_ref().map_or(now, |time| time.0);
+    let created = created_at(&request.metadata).unwrap_or(now);
     Duration::try_from(now.duration_since(created)).unwrap_or_default()
 }
 
 /// Returns the creation time of the first request that had this request's cluster.
 pub(crate) fn first_created(request: &ObjectMeta) -> Option<Timestamp> {
     let inherited = annotation(request, FIRST_CREATED).and_then(|time| time.parse().ok());
-    inherited.or(request.creation_timestamp.as_ref().map(|time| time.0))
+    inherited.or(created_at(request))
 }
 
 /// Returns the part of `maxLifetime` that had passed when a request undeleted its cluster.
 pub fn inherited_age(request: &ObjectMeta) -> Duration {
-    let Some((created, first)) = request.creation_timestamp.as_ref().zip(first_created(request)) else {
+    let Some((created, first)) = created_at(request).zip(first_created(request)) else {
         return Duration::ZERO;
     };
-    Duration::try_from(created.0.duration_since(first)).unwrap_or_default()
+    Duration::try_from(created.duration_since(first)).unwrap_or_default()
 }
 
 /// Returns whether a request's expiry is committed, so that it cannot be extended.

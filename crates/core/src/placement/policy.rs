@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use allotment_api::catalog::SeedSelector;
 use allotment_api::placement::Seed;
+use allotment_api::restored::created_at;
 use allotment_api::tenancy::names::{TAINT_PREFIX, taint_key};
 use allotment_api::tenancy::{Project, ProjectGroup, SeedBinding};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -455,5 +456,5 @@ fn rule_inputs(seed: &Seed) -> impl PartialEq {
 }
 
 pub(super) fn created(metadata: &ObjectMeta) -> Option<Timestamp> {
-    metadata.creation_timestamp.as_ref().map(|time| time.0)
+    created_at(metadata)
 }

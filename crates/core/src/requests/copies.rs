@@ -14,6 +14,7 @@ use allotment_api::reasons::{ClusterConditionReason, ConditionType, RequestReaso
 use allotment_api::requests::{
     Cluster, ClusterRequest, ClusterSnapshot, ObjectRef, Purpose, ResolvedTrait, SnapshotContent,
 };
+use allotment_api::restored::recorded_id;
 use allotment_api::traits::VIRTUAL;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
@@ -28,7 +29,7 @@ use crate::conditions;
 use crate::loaded_images::{LOADED_IMAGES, LoadedImages};
 use crate::metadata::annotation;
 use crate::snapshots::describe_creator_denial;
-use crate::snapshots::signatures::{SigningKey, copy_message, offer_message, signature_of, use_message};
+use crate::snapshots::signatures::{SigningKey, copy_message, id_message, offer_message, signature_of, use_message};
 use crate::snapshots::volumes::{DataIndex, warn_of_empty_claims};
 use crate::write::ObjectKey;
 
@@ -115,6 +116,14 @@ impl RequestIndex {
     /// Returns whether an object has admission's signature of the message, or needs none.
     pub fn is_signed(&self, metadata: &ObjectMeta, message: impl FnOnce() -> String) -> bool {
         self.copies.signing_key.as_ref().is_none_or(|key| key.verify(&message(), signature_of(metadata)))
+    }
+
+    /// Returns whether a snapshot has an ID that no restore has given it. The ID could lead to another team's data.
+    pub fn has_forged_id(&self, snapshot: &ClusterSnapshot) -> bool {
+        let metadata = &snapshot.metadata;
+        let Some((key, id)) = self.copies.signing_key.as_ref().zip(recorded_id(metadata)) else { return false };
+        let signature = annotation(metadata, allotment_api::names::ADMISSION_SIGNATURE).unwrap_or_default();
+        !key.verify(&id_message(&ObjectKey::of(metadata), id), signature)
     }
 
     fn snapshot_of_purpose(&self, purpose: &Purpose) -> Option<ObjectKey> {

@@ -2,6 +2,7 @@
 
 use allotment_api::reasons::Verdict;
 use allotment_api::requests::ClusterRequest;
+use allotment_api::restored::created_at;
 
 use crate::write::ObjectKey;
 
@@ -23,7 +24,7 @@ pub struct QueueOrder {
 impl QueueOrder {
     /// Returns the request's position.
     pub fn of(request: &ClusterRequest) -> Self {
-        let created = request.metadata.creation_timestamp.as_ref().map_or(0, |time| time.0.as_second());
+        let created = created_at(&request.metadata).map_or(0, |time| time.as_second());
         let priority = i64::from(request.spec.priority.unwrap_or(0));
         QueueOrder {
             effective_time: created - priority * SECONDS_PER_PRIORITY,

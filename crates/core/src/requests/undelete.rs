@@ -11,6 +11,7 @@ use std::time::Duration;
 use allotment_api::hosts::{FINALIZER as VIRTUAL_FINALIZER, HAS_VOLUMES};
 use allotment_api::names;
 use allotment_api::requests::{Cluster, ClusterRequest, ClusterRequestSpec, SleepSettings, Tenant};
+use allotment_api::restored::created_at;
 use allotment_machinery::text::join_truncated;
 use k8s_openapi::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -218,7 +219,7 @@ impl RequestIndex {
             limits.add(name, &purpose.spec);
         }
         let (max, purpose) = limits.max?;
-        let created = request.metadata.creation_timestamp.as_ref().map_or(now, |time| time.0);
+        let created = created_at(&request.metadata).unwrap_or(now);
         let used = Duration::try_from(created.duration_since(release.first_created)).unwrap_or_default();
         Some((max.saturating_sub(used), purpose))
     }

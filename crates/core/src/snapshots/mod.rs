@@ -14,6 +14,7 @@ use allotment_api::hosts;
 use allotment_api::names::LOCAL_FINALIZER;
 use allotment_api::reasons::{ConditionType, SnapshotReason};
 use allotment_api::requests::{Cluster, ClusterSnapshot, SnapshotContent};
+use allotment_api::restored::id_of;
 use k8s_openapi::jiff::Timestamp;
 
 use crate::access::{bound_cluster, withholding_full_access};
@@ -98,8 +99,8 @@ pub fn decide_snapshot(snapshot: &ClusterSnapshot, stored: &Stored, now: Timesta
 pub fn taken_id(snapshot: &ClusterSnapshot) -> String {
     match annotation(&snapshot.metadata, ClusterSnapshot::TAKEN) {
         None => snapshot.desired_data_id(),
-        Some("true") => snapshot.metadata.uid.clone().unwrap_or_default(),
-        Some(serial) => format!("{}-{serial}", snapshot.metadata.uid.as_deref().unwrap_or_default()),
+        Some("true") => id_of(&snapshot.metadata).to_owned(),
+        Some(serial) => format!("{}-{serial}", id_of(&snapshot.metadata)),
     }
 }
 

@@ -42,6 +42,11 @@ pub fn copy_message(namespace: &str, snapshot_uid: &str) -> String {
     format!("copy-snapshot/{namespace}/{snapshot_uid}")
 }
 
+/// Returns the signed text that gives a restored snapshot the data with this ID.
+pub fn id_message(snapshot: &ObjectKey, id: &str) -> String {
+    format!("snapshot-id/{snapshot}/{id}")
+}
+
 /// Returns the signed text that lets a Purpose offer its snapshot. It has the spec, which decides who gets a copy.
 pub fn offer_message(purpose: &Purpose) -> String {
     // The mutating webhook does not know a generated name.

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use allotment_api::hosts::HostDrain;
 use allotment_api::reasons::SnapshotReason;
 use allotment_api::requests::{ClusterSnapshot, SnapshotContent};
+use allotment_api::restored::id_of;
 use serde::{Deserialize, Serialize};
 
 use super::{Stored, needs_replacement, taken_id};
@@ -119,9 +120,9 @@ impl DataEntry {
     }
 }
 
-/// Returns whether `id` is that of one of the snapshot's versions. The API server assigns the UID with which it starts.
+/// Returns whether `id` is that of one of the snapshot's versions. No user can choose the ID with which it starts.
 pub fn is_version_of(snapshot: &ClusterSnapshot, id: &str) -> bool {
-    let Some(rest) = snapshot.metadata.uid.as_deref().and_then(|uid| id.strip_prefix(uid)) else { return false };
+    let Some(rest) = id.strip_prefix(id_of(&snapshot.metadata)) else { return false };
     rest.is_empty() || rest.strip_prefix('-').is_some_and(|serial| serial.parse::<u64>().is_ok())
 }
 

@@ -2,6 +2,7 @@
 
 use allotment_api::placement::GARDEN_NAMESPACE;
 use allotment_api::reasons::{AdmissionReason, ConditionType, ProjectPhase, TenancyReason};
+use allotment_api::restored::created_at;
 use allotment_api::tenancy::SeedBinding;
 use allotment_api::tenancy::names::{ADOPTED_NAMESPACE, FINALIZER, KEEP_NAMESPACE};
 use allotment_machinery::text::join_truncated;
@@ -53,7 +54,7 @@ pub fn outlives_team(namespace: &ObjectMeta, team: &ObjectMeta) -> bool {
     }
 
     // A team from an earlier release has no annotation.
-    let is_older = namespace.creation_timestamp.is_some() && namespace.creation_timestamp < team.creation_timestamp;
+    let is_older = created_at(namespace).zip(created_at(team)).is_some_and(|(namespace, team)| namespace < team);
     asks_to_be_kept(namespace).unwrap_or(is_older || annotation(team, ADOPTED_NAMESPACE).is_some())
 }
 

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::placement::Seed;
 use allotment_api::requests::UserBlockSpec;
+use allotment_api::restored::created_at;
 use allotment_api::tenancy::{Membership, Project, ProjectGroup, SeedBinding};
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::jiff::Timestamp;
@@ -298,7 +299,7 @@ impl Snapshot {
     }
 
     fn index_team(&mut self, team: Team<'_>, present: bool) {
-        let created = team.metadata.creation_timestamp.as_ref().map(|time| time.0);
+        let created = created_at(team.metadata);
         update(&mut self.teams_by_namespace, &team.namespace, (created, team.key.clone()), present);
         self.touch_namespace(&team.namespace);
         self.touch_team(team.key);

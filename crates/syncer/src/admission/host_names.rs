@@ -2,6 +2,7 @@
 
 use allotment_api::hosts::URLS;
 use allotment_api::requests::Cluster;
+use allotment_controllers::has_cluster_id;
 use allotment_machinery::json::Value;
 use allotment_workloads::Kind;
 use kube::api::ListParams;
@@ -18,7 +19,7 @@ pub(super) async fn taken_warnings(platform: Client, own: &VirtualCluster, kind:
     let Ok(clusters) = within_timeout(api.list(&ListParams::default())).await else { return Vec::new() };
     let mut warnings = Vec::new();
     for cluster in &clusters {
-        if cluster.spec.cluster_provider_ref.profile != own.host || cluster.uid().as_ref() == Some(&own.uid) {
+        if cluster.spec.cluster_provider_ref.profile != own.host || has_cluster_id(cluster, &own.uid) {
             continue;
         }
         let urls = cluster.annotations().get(URLS).map_or("", String::as_str);

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use allotment_api::hosts::HostConfig;
 use allotment_api::reasons::HostCondition;
+use allotment_api::restored::id_of;
 use kube::ResourceExt as _;
 
 use crate::connections::has_passed;
@@ -25,7 +26,7 @@ impl Verdict {
     pub(super) fn new(config: &HostConfig, identity: &str, platform: SocketAddr, report: &str) -> Self {
         let spec = &config.spec;
         let subject = serde_json::json!([
-            config.uid(),
+            id_of(&config.metadata),
             identity,
             spec.platform_address,
             spec.node_selector,

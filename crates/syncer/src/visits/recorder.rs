@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use allotment_controllers::cluster_id;
 use allotment_framework::ObjectKey;
 use allotment_machinery::sync::IgnorePoison as _;
-use kube::ResourceExt as _;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -54,8 +54,7 @@ impl Recording {
         while Instant::now() < deadline {
             if let Ok(observation) = observe_cluster(&self.replica, &self.key) {
                 let Some(cluster) = observation.unreported else { return };
-                let uid = cluster.uid().unwrap_or_default();
-                if let Some(tenant) = self.replica.directory.tenant(&self.key, &uid) {
+                if let Some(tenant) = self.replica.directory.tenant(&self.key, &cluster_id(&cluster)) {
                     self.replica.report(&tenant, &cluster).await;
                 }
             }

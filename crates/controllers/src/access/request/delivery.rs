@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use allotment_api::names::{ACCESS_BY, READABLE_SECRET, access_secret};
 use allotment_api::reasons::EventReason;
 use allotment_api::requests::{AccessRequest, OidcIssuer};
+use allotment_api::restored::id_of;
 use allotment_core::access::people::secret_reader_rbac;
 use allotment_core::access::{TargetCluster, fallback_secret_name, secret_rbac};
 use allotment_framework::{ObjectKey, ReconcileError, Writer, emit, is_conflict, is_not_found, new_event};
@@ -116,7 +117,7 @@ impl AccessController {
             Some(written) => written,
             None => {
                 let taken = desired.name_any();
-                let fallback = fallback_secret_name(&request.uid().unwrap_or_default());
+                let fallback = fallback_secret_name(id_of(&request.metadata));
                 if taken != fallback {
                     // The Event comes first, because nothing repeats this step once the Secret exists.
                     self.warn_of_taken_name(request, &taken, &fallback).await?;

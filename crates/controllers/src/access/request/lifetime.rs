@@ -2,9 +2,10 @@
 
 use allotment_api::names::ACCESS_NAMESPACE;
 use allotment_api::requests::AccessRequest;
+use allotment_api::restored::id_of;
 use allotment_core::access::{OBJECT_PREFIX, TargetCluster};
 use allotment_framework::ObjectKey;
-use kube::{Client, ResourceExt as _};
+use kube::Client;
 
 use super::AccessController;
 use crate::access::secret;
@@ -66,7 +67,7 @@ impl AccessController {
             return false;
         }
         // The published keys do not say which one signs, but a new token does.
-        let name = format!("{OBJECT_PREFIX}{}", request.uid().unwrap_or_default());
+        let name = format!("{OBJECT_PREFIX}{}", id_of(&request.metadata));
         let account = ObjectKey::new(ACCESS_NAMESPACE, name);
         match rbac::issue_token(&admin.client, &account, admin.shortest_token_secs).await {
             Ok(probe) => signing_key_id(&probe.token) != signing_key_id(token),

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use allotment_api::names::{ACCESS_NAMESPACE, LIVE_IN_NAME};
 use allotment_api::requests::AccessRequest;
+use allotment_api::restored::id_of;
 use allotment_core::access::uid_in_object_name;
 use allotment_core::metadata::annotation;
 use allotment_framework::with_timeout;
@@ -134,7 +135,7 @@ async fn list_requests(platform: &Client) -> Result<BTreeMap<String, ObjectMeta>
         Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => Vec::new(),
         listed => listed?.items,
     };
-    Ok(requests.into_iter().filter_map(|request| Some((request.metadata.uid.clone()?, request.metadata))).collect())
+    Ok(requests.into_iter().map(|request| (id_of(&request.metadata).to_owned(), request.metadata)).collect())
 }
 
 /// Returns the UID of the AccessRequest that a key belongs to. A user's role such as `access-logs` has none.

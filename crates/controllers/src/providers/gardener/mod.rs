@@ -19,6 +19,7 @@ use allotment_api::gardener::{ClusterConfig, GardenerConfig, PACKAGE};
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::reasons::ClusterConditionReason as Reason;
 use allotment_api::requests::{Cluster, Profile};
+use allotment_api::restored::id_of;
 use allotment_api::traits::COMPUTE;
 use allotment_core::providers::gardener::{ShootReport, profiles};
 use allotment_framework::{Env, ObjectKey, WatchOptions};
@@ -150,7 +151,7 @@ impl Gardener {
         let text = match garden.admin_kubeconfig(&key.name).await {
             // An external API server has no such subresource for custom resources.
             Err(kube::Error::Api(status)) if status.code == 404 && garden.is_own() => {
-                let stored = self.agent.stored_kubeconfig(&key, &shoot.uid().unwrap_or_default()).await;
+                let stored = self.agent.stored_kubeconfig(&key, id_of(&shoot.metadata)).await;
                 stored.map_err(|error| ProviderError::Unreachable(error.to_string()))?
             }
             response => response.map_err(|error| garden.fault(&error))?,

@@ -5,12 +5,13 @@ use std::time::Duration;
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::requests::Cluster;
 use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, Client, ResourceExt as _};
+use kube::{Api, Client};
 use serde_json::json;
 
 use super::fault::{Fault, unusable};
 use super::record::{Record, record_name};
 use crate::contract::records;
+use crate::moved::cluster_id;
 
 /// Leaves time to respond before an API server gives up on the webhook.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(4);
@@ -42,7 +43,7 @@ pub async fn check_shoot_upgrade(platform: &Client, cluster: &Cluster, version: 
 }
 
 async fn ask_garden(platform: &Client, cluster: &Cluster, version: &str) -> Result<(), Fault> {
-    let uid = cluster.uid().unwrap_or_default();
+    let uid = cluster_id(cluster);
     let secrets = Api::<Secret>::namespaced(platform.clone(), PLANES_NAMESPACE);
     let secret = secrets.get_opt(&record_name(&uid)).await?;
     let Some(record) = secret.as_ref().and_then(records::decode::<Record>) else { return Ok(()) };

@@ -28,6 +28,7 @@ use allotment_api::requests::{
     AccessPolicy, AccessRequest, Cluster, ClusterProvider, ClusterRequest, ClusterRequestGrant, ClusterSnapshot,
     ExistingConfig, KindConfig, ObjectRef, ProviderConfig, Purpose, TraitEquivalence, UserBlock,
 };
+use allotment_api::restored::id_of;
 use allotment_core::access::departures::DepartureSource;
 use allotment_core::requests::{QueueOrder, Rank, RequestIndex, Step, schedule_with_waiting};
 use allotment_framework::{Change, MAX_CONCURRENCY, ObjectCache, ObjectKey, Queue};
@@ -270,7 +271,7 @@ impl RequestsCache {
     /// Schedules a leftover sweep of a Cluster, unless the AccessRequest is still provisioned there.
     pub(crate) fn sweep_if_vacated(&self, access: &ObjectKey, uid: &str, cluster: &ObjectKey, cluster_uid: &str) {
         let mut state = self.write();
-        let request = state.access.get(access).filter(|access| access.uid().as_deref() == Some(uid));
+        let request = state.access.get(access).filter(|access| id_of(&access.metadata) == uid);
         let provisioned =
             request.and_then(|access| kinds::provisioned_in(access)).is_some_and(|(_, current)| current == cluster_uid);
         if !provisioned {

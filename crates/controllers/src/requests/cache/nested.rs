@@ -3,6 +3,7 @@
 use allotment_api::controlplanes::NestedConfig;
 use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::nodes::NodePool;
+use allotment_api::restored::id_of;
 use allotment_framework::{Change, ObjectCache, ObjectKey};
 use kube::ResourceExt;
 
@@ -74,7 +75,7 @@ impl RequestsCache {
     /// Marks the AccessRequest with this UID for an early drift check, and enqueues it.
     pub(crate) fn mark_drift(&self, uid: &str) {
         let find = |state: &State| {
-            let found = state.access.iter().find(|(_, access)| access.metadata.uid.as_deref() == Some(uid));
+            let found = state.access.iter().find(|(_, access)| id_of(&access.metadata) == uid);
             found.map(|(key, _)| key.clone())
         };
         if let Some(key) = self.read_consistent().and_then(|state| find(&state)) {
@@ -93,6 +94,6 @@ impl RequestsCache {
         self.read().needs_drift_check.get(access)?;
         let mut state = self.write();
         state.needs_drift_check.remove(access);
-        state.access.get(access)?.uid()
+        Some(id_of(&state.access.get(access)?.metadata).to_owned())
     }
 }

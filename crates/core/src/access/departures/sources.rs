@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use allotment_api::names::{APPLIED_DEPARTURES, SYSTEM_NAMESPACE};
 use allotment_api::requests::UserBlock;
+use allotment_api::restored::id_of;
 use allotment_api::tenancy::names::{INVITED_PREFIX, team_of_invited};
 use allotment_api::tenancy::{Invitation, InvitationState, Project};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -69,7 +70,7 @@ impl DepartureSource for UserBlock {
     }
 
     fn departures(&self) -> Vec<Departure> {
-        let id = format!("block-{}", self.metadata.uid.as_deref().unwrap_or_default());
+        let id = format!("block-{}", id_of(&self.metadata));
         let namespace = self.metadata.namespace.clone().unwrap_or_default();
         vec![Departure { id, namespace, user: self.spec.user.clone() }]
     }
@@ -110,7 +111,7 @@ pub(super) fn released_names(project: &Project) -> Vec<Departure> {
         if logged_in.is_empty() && ended.is_empty() {
             return Vec::new();
         }
-        let id = format!("deletion-{}", project.metadata.uid.as_deref().unwrap_or_default());
+        let id = format!("deletion-{}", id_of(&project.metadata));
         let user = all_invited(project.metadata.name.as_deref().unwrap_or_default());
         return vec![Departure { id, namespace: SYSTEM_NAMESPACE.to_owned(), user }];
     }

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use allotment_api::hosts::FINALIZER as VIRTUAL_FINALIZER;
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::requests::{AccessRequest, AccessSubject, Cluster, UserBlockSpec};
+use allotment_api::restored::created_at;
 use allotment_api::tenancy::names::team_of_invited;
 use allotment_api::tenancy::{Project, Quota};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
 
 use super::RequestIndex;
 use crate::access::blocks::UserBlocks;
@@ -30,7 +31,7 @@ pub struct TeamEntry {
 pub(super) struct Teams {
     by_name: BTreeMap<String, TeamEntry>,
     /// The namespace, the creation time and the name. The oldest Project has the namespace.
-    by_namespace: BTreeSet<(String, Option<Time>, String)>,
+    by_namespace: BTreeSet<(String, Option<Timestamp>, String)>,
     /// The holder of each AccessRequest that has one.
     pub(super) holders: BTreeMap<ObjectKey, AccessSubject>,
     blocks: UserBlocks,
@@ -47,9 +48,7 @@ impl RequestIndex {
     pub fn set_team(&mut self, name: &str, project: Option<Arc<Project>>, is_admitted: bool) {
         let new = project.map(|project| TeamEntry { project, is_admitted });
         let old = self.teams.by_name.remove(name);
-        let claim = |it: &TeamEntry| {
-            (it.project.namespace_name(), it.project.metadata.creation_timestamp.clone(), name.to_owned())
-        };
+        let claim = |it: &TeamEntry| (it.project.namespace_name(), created_at(&it.project.metadata), name.to_owned());
         old.iter().for_each(|old| _ = self.teams.by_namespace.remove(&claim(old)));
         self.teams.by_namespace.extend(new.iter().map(claim));
         if old.as_ref().map(people) != new.as_ref().map(people) {
