@@ -18,6 +18,7 @@ pub mod instance;
 mod moved;
 pub mod nodes;
 pub mod placement;
+pub mod port_forward;
 pub mod providers;
 pub mod releases;
 mod remote;

@@ -4,19 +4,18 @@ use std::convert::Infallible;
 use std::net::Ipv4Addr;
 
 use allotment_core::controlplanes::{ETCD_CLIENT_PORT, Secrets};
-use allotment_framework::with_timeout;
 use futures::future::BoxFuture;
-use futures::stream::{FuturesUnordered, try_unfold};
+use futures::stream::try_unfold;
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 
 use crate::controlplanes::RuntimeError;
+use crate::port_forward::forward_port;
 use crate::runtimes::etcd::{EtcdClient, EtcdError, Snapshot, unreachable};
 
 const PORT: u16 = ETCD_CLIENT_PORT as u16;
-const MAX_CONNECTIONS: usize = 8;
 
 type Tunnel = BoxFuture<'static, Result<Infallible, EtcdError>>;
 
@@ -36,7 +35,8 @@ impl MemberConnection {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(unreachable)?;
         let address = listener.local_addr().map_err(unreachable)?;
         let client = EtcdClient::from_secrets(&format!("https://{address}"), secrets)?;
-        Ok(MemberConnection { client, tunnel: serve(listener, pods, pod).boxed() })
+        let tunnel = async move { forward_port(listener, pods, &pod, PORT).await.map_err(unreachable) };
+        Ok(MemberConnection { client, tunnel: tunnel.boxed() })
     }
 
     pub(super) async fn list_keys(&mut self, directory: &str) -> Result<Vec<String>, RuntimeError> {
@@ -65,27 +65,4 @@ async fn through<T>(tunnel: &mut Tunnel, call: BoxFuture<'_, Result<T, EtcdError
         ended = tunnel => match ended? {},
         result = call => result,
     }
-}
-
-async fn serve(listener: TcpListener, pods: Api<Pod>, pod: String) -> Result<Infallible, EtcdError> {
-    let mut connections = FuturesUnordered::new();
-    loop {
-        tokio::select! {
-            biased;
-            accepted = listener.accept(), if connections.len() < MAX_CONNECTIONS => {
-                connections.push(forward(accepted.map_err(unreachable)?.0, &pods, &pod));
-            }
-            Some(result) = connections.next() => result?,
-        }
-    }
-}
-
-async fn forward(mut local: TcpStream, pods: &Api<Pod>, pod: &str) -> Result<(), EtcdError> {
-    let mut forwarder = with_timeout(pods.portforward(pod, &[PORT])).await.map_err(unreachable)?;
-    if let Some(mut remote) = forwarder.take_stream(PORT) {
-        // The etcd client reports a broken connection.
-        let _ = tokio::io::copy_bidirectional(&mut local, &mut remote).await;
-    }
-    forwarder.abort();
-    Ok(())
 }
