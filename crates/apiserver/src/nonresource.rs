@@ -49,9 +49,6 @@ pub(crate) async fn handle(cx: &Context, parts: &Parts, query: &Query) -> Respon
             let usage = cx.share.holder().and_then(|holder| cx.server.own_usage(&cx.tenant.tenant, holder));
             usage.map(|usage| response(200, "application/json", ResponseBody::full(format!("{usage:#}\n"))))
         }
-        ["backup"] if cx.tenant.tenant.is_platform() => {
-            cx.backup().await.unwrap_or_else(|error| Some(status_response(&error, errors_accept(parts))))
-        }
         [".well-known" | "openid", ..] => auth::openid_document(cx, parts).map(|document| openid(parts, document)),
         ["openapi", rest @ ..] => {
             let served = cx.metered(Box::pin(openapi::serve(cx, parts, query, rest))).await;

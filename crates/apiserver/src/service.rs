@@ -204,7 +204,7 @@ async fn serve(server: &ApiServer, request: Request<RequestBody>) -> Response<Re
         return finish(server, &parts, Box::pin(routes::serve(server, routes, &parts, body)).await);
     }
     if let Some(handler) = streams::of(server, &parts) {
-        let response = Box::pin(streams::serve(server, handler, &mut parts, body)).await;
+        let response = Box::pin(streams::serve(server, &*handler, &mut parts, body)).await;
         return finish(server, &parts, response);
     }
     websocket::extract_token(&mut parts.headers);

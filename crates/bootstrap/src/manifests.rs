@@ -8,13 +8,14 @@ use allotment_client::calls::errors;
 use allotment_client::manifests::{ALL_KINDS, Input, Manifest, Origin, decode_error};
 use allotment_core::kind_schema::KindSchema;
 use allotment_core::requests::PLATFORM_PURPOSE;
+use allotment_landscape::copies::{Key, kind_of};
 use anyhow::{Context as _, Result, bail, ensure};
 use kube::api::{DynamicObject, GroupVersionKind, Patch, PatchParams};
 use kube::discovery::{Scope, pinned_kind};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
-use crate::plan::{CONFIG_MAP, Key, NAMESPACE, REQUEST, is_moved_kind, kind_of};
+use crate::plan::{CONFIG_MAP, NAMESPACE, REQUEST, is_moved_kind};
 
 pub(crate) const FIELD_MANAGER: &str = "allot-bootstrap";
 const RBAC: &str = include_str!("../embedded/controllers/rbac.yaml");

@@ -1,7 +1,6 @@
 //! Decides which objects move and in which order, what prevents a move, and where the controllers run.
 
 use std::collections::BTreeSet;
-use std::fmt;
 
 use allotment_api::controlplanes::RuntimeKind;
 use allotment_api::controlplanes::names::{GROUP as PLANES_GROUP, PROVIDER_GROUP as NESTED_GROUP, RUNTIME};
@@ -14,6 +13,7 @@ use allotment_api::names::{
 use allotment_client::clusters::request_status::LOCAL_FINALIZER;
 use allotment_client::manifests::GroupKind;
 use allotment_landscape::DestinationInstaller;
+use allotment_landscape::copies::{Key, kind_of};
 use kube::ResourceExt;
 use kube::api::DynamicObject;
 use serde_json::Value;
@@ -59,37 +59,6 @@ const ORDER: &[GroupKind] = &[
     (PLANES_GROUP, "NestedAPIServer"),
     (PLANES_GROUP, "NestedControllerManager"),
 ];
-
-/// The identity of an object on either API server.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Key {
-    pub(crate) group: String,
-    pub(crate) kind: String,
-    pub(crate) namespace: String,
-    pub(crate) name: String,
-}
-
-impl Key {
-    pub(crate) fn of(object: &DynamicObject) -> Self {
-        let (group, kind) = kind_of(object);
-        let namespace = object.namespace().unwrap_or_default();
-        let name = object.name_any();
-        Key { group: group.to_owned(), kind: kind.to_owned(), namespace, name }
-    }
-}
-
-impl fmt::Display for Key {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let separator = if self.namespace.is_empty() { "" } else { "/" };
-        write!(formatter, "{} {}{separator}{}", self.kind, self.namespace, self.name)
-    }
-}
-
-/// Returns an object's API group and kind.
-pub(crate) fn kind_of(object: &DynamicObject) -> (&str, &str) {
-    let Some(types) = &object.types else { return ("", "") };
-    (types.api_version.split_once('/').map_or("", |(group, _)| group), &types.kind)
-}
 
 /// Returns whether the move copies objects of this kind.
 pub(crate) fn is_moved_kind(kind: (&str, &str)) -> bool {

@@ -9,6 +9,7 @@ use allotment_client::calls::errors;
 use allotment_client::clusters::request_status;
 use allotment_client::connection::{self, Target};
 use allotment_core::conditions;
+use allotment_landscape::copies::{Key, kind_of};
 use allotment_processes::control_planes::handover;
 use allotment_server::bootstrap::{Record, State};
 use allotment_server::embedded::bootstrap::BootstrapServer;
@@ -20,11 +21,11 @@ use kube::api::{DynamicObject, ListParams};
 use kube::{Api, Client, ResourceExt};
 use tokio::time::{Instant, sleep};
 
-use crate::copies::{Uids, compare};
+use crate::copies::{compare, uids_of};
 use crate::destination::{Destination, Holder};
 use crate::faults::Faults;
 use crate::manifests::{Landscape, is_applied_first};
-use crate::plan::{Hosting, Key, Obstacle, Placement, Plan, kind_of, needs_admission};
+use crate::plan::{Hosting, Obstacle, Placement, Plan, needs_admission};
 use crate::report::{Controllers, Report};
 use crate::transfer::Transfer;
 use allotment_system::terminal::note;
@@ -310,7 +311,7 @@ impl Steps<'_> {
         }
         DataDir::inspect(&to)?.create()?;
         let copies = transfer.list_copies(&destination.client).await?;
-        let uids = Uids::of(&copies);
+        let uids = uids_of(&copies);
         for control_plane in remaining {
             let Some(copy_uid) = uids.copy_of(control_plane) else {
                 let key = Key::of(control_plane);

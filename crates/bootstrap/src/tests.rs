@@ -4,6 +4,7 @@ use allotment_api::names::ACCESS_REQUEST;
 use allotment_api::names::{API_VERSION, CLUSTER_UID, EXPIRED, LIVE_IN};
 use allotment_client::connection;
 use allotment_controllers::MOVED_FROM;
+use allotment_landscape::copies::Key;
 use allotment_server::bootstrap::{Record, State};
 use allotment_server::embedded::bootstrap::BootstrapServer;
 use allotment_server::embedded::{Options, PlatformServer};
@@ -13,9 +14,9 @@ use kube::api::{DeleteParams, DynamicObject};
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
-use crate::copies::{Difference, Uids, compare, render_copy, render_ownership, render_status};
+use crate::copies::{Difference, compare, render_copy, render_ownership, render_status, uids_of};
 use crate::manifests::{self, Landscape};
-use crate::plan::{Hosting, Key, Obstacle, Placement, Plan, decide_placement};
+use crate::plan::{Hosting, Obstacle, Placement, Plan, decide_placement};
 
 const PLANES: &str = "controlplane.cluster.x-k8s.io/v1alpha4";
 const RUNTIME: &str = "controlplane.allotment.dev/runtime";
@@ -60,11 +61,11 @@ fn landscape() -> Vec<DynamicObject> {
 
 /// Copies the objects as an API server would. Each copy's UID is `new-NAME`.
 fn copy(originals: &[DynamicObject]) -> Vec<DynamicObject> {
-    let mut uids = Uids::default();
+    let mut uids = uids_of(&[]);
     let create = |original: &DynamicObject| {
         let mut copy = render_copy(original, &uids);
         copy.metadata.uid = Some(format!("new-{}", copy.name_any()));
-        uids.insert(original, &copy);
+        uids.insert(original.uid().unwrap(), copy.uid().unwrap());
         copy
     };
     originals.iter().map(create).collect()
@@ -126,7 +127,7 @@ fn plan_reports_objects_that_cannot_move() {
 fn copies_refer_to_each_other_and_keep_the_cluster_id() {
     let originals = Plan::of(landscape()).objects;
     let copies = copy(&originals);
-    let (uids, at) = (Uids::of(&copies), |name| index(&copies, name));
+    let (uids, at) = (uids_of(&copies), |name| index(&copies, name));
     let (cluster, grant) = (&copies[at("shared")], &copies[at("grant")].data["spec"]);
     assert_eq!((&grant["requestUID"], &grant["clusterRef"]["uid"]), (&json!("new-web"), &json!("new-shared")));
     let tenants = json!([{"requestUID": "new-web", "prefix": "web-"}, {"requestUID": "gone-uid", "released": true}]);
@@ -153,7 +154,7 @@ fn expiry_follows_the_generation() {
     for (expired, expected) in [("3", Some("1")), ("1", None)] {
         let access =
             object(API_VERSION, "AccessRequest", "a", json!({"metadata": {"annotations": {EXPIRED: expired}}}));
-        let copy = render_copy(&access, &Uids::default());
+        let copy = render_copy(&access, &uids_of(&[]));
         assert_eq!(copy.annotations().get(EXPIRED).map(String::as_str), expected);
     }
 }

@@ -1,6 +1,7 @@
 //! Reads the objects of the bootstrap server, and creates and deletes their copies on the platform Cluster.
 
 use allotment_framework::{is_conflict, is_not_found};
+use allotment_landscape::copies::{Key, kind_of};
 use anyhow::{Context as _, Result, anyhow};
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Secret};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
@@ -10,8 +11,8 @@ use kube::api::{
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 
-use crate::copies::{Uids, moved_from, render_copy, render_ownership, render_status};
-use crate::plan::{Key, Plan, is_moved_kind, kind_of};
+use crate::copies::{moved_from, render_copy, render_ownership, render_status, uids_of};
+use crate::plan::{Plan, is_moved_kind};
 
 const FIELD_MANAGER: &str = "allot-bootstrap-move";
 /// The platform Cluster can have many large Secrets of its own.
@@ -59,7 +60,7 @@ impl Transfer {
     /// Creates the copies that are missing, and then completes all of them.
     pub(crate) async fn copy(&self, destination: &Client) -> Result<()> {
         let Plan { namespaces, objects, .. } = &self.plan;
-        let mut uids = Uids::of(&self.list_copies(destination).await?);
+        let mut uids = uids_of(&self.list_copies(destination).await?);
         let params = PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
         for namespace in namespaces {
             let name = namespace.name_any();
@@ -82,7 +83,7 @@ impl Transfer {
                 }
                 result => result.with_context(|| format!("cannot copy {key}")),
             };
-            uids.insert(original, &copy?);
+            uids.insert(original.uid().unwrap_or_default(), copy?.uid().unwrap_or_default());
         }
         for original in objects {
             let api = self.api(destination, original)?;

@@ -24,21 +24,20 @@
 //!
 //! A suspension goes unnoticed if the wall clock is set back during it.
 
+mod data_dir;
+
 use std::convert::Infallible;
 use std::fmt;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use allotment_api::names::DATA_DIR_ID;
 use allotment_machinery::sync::IgnorePoison;
 use futures::StreamExt;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
-use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
-use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
+use kube::api::{ObjectMeta, PostParams};
 use kube::client::Body;
 use kube::{Api, Client};
-use serde_json::json;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -47,8 +46,6 @@ use tracing::{debug, warn};
 use super::{Env, LogThrottle, error_chain, is_conflict, log_failure, watch_object};
 
 const MANAGER: &str = "allot-controllers";
-/// The key of the data directory ID in its ConfigMap.
-const ID_KEY: &str = "id";
 /// Duration written to a released Lease. It bounds how long other candidates wait.
 const RELEASED_SECS: i32 = 1;
 /// The subject of a message about a Lease that is deleted or released.
@@ -194,42 +191,6 @@ impl LeaderElector {
             not_before: None,
             permission: None,
         }
-    }
-
-    /// Sets the data directory ID. The Lease records the leader's ID, and candidates with another ID cannot lead.
-    #[must_use]
-    pub fn with_data_dir_id(self, data_dir_id: DataDirId) -> Self {
-        LeaderElector { data_dir_id, ..self }
-    }
-
-    /// Names a ConfigMap next to the Lease, which decides on the data directory while the Lease does not exist.
-    #[must_use]
-    pub fn with_data_dir_record(self, name: &str) -> Self {
-        LeaderElector { data_dir_record: Some(name.to_owned()), ..self }
-    }
-
-    /// Writes the data directory ID to the ConfigMap of [`Self::with_data_dir_record`]. The leader calls it.
-    ///
-    /// # Errors
-    /// Fails if the request fails.
-    pub async fn save_data_dir_record(&self, client: &Client) -> Result<(), kube::Error> {
-        let id = (self.data_dir_id)();
-        let Some((name, id)) = self.data_dir_record.as_ref().zip(id) else { return Ok(()) };
-        let record = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": {ID_KEY: id}});
-        let api = Api::<ConfigMap>::namespaced(client.clone(), &self.namespace);
-        let params = PatchParams::apply(MANAGER).force();
-        self.timing.with_timeout(api.patch(name, &params, &Patch::Apply(record))).await.map(drop)
-    }
-
-    /// Returns the ID of the data directory that a leader needs. Removing it from the Lease lifts the requirement.
-    async fn required_data_dir_id(&self, lease: Option<&Lease>) -> Result<Option<String>, kube::Error> {
-        if let Some(lease) = lease {
-            return Ok(recorded_data_dir_id(lease).cloned());
-        }
-        let Some(name) = &self.data_dir_record else { return Ok(None) };
-        let api = Api::<ConfigMap>::namespaced(self.leases.clone().into_client(), &self.namespace);
-        let record = self.timing.with_timeout(api.get_opt(name)).await?;
-        Ok(record.and_then(|record| record.data?.remove(ID_KEY)))
     }
 
     /// Returns a copy that does not acquire the Lease before `when`.
@@ -385,20 +346,6 @@ impl LeaderElector {
         spec.lease_transitions = Some(if new { 0 } else { transitions.saturating_add(1) });
         lease
     }
-
-    /// Records our data directory ID in the Lease, unless it already has one.
-    fn record_data_dir_id(&self, lease: &mut Lease) {
-        if recorded_data_dir_id(lease).is_none()
-            && let Some(own) = (self.data_dir_id)()
-        {
-            lease.metadata.annotations.get_or_insert_default().insert(DATA_DIR_ID.to_owned(), own);
-        }
-    }
-}
-
-/// Returns the data directory ID recorded in the Lease.
-fn recorded_data_dir_id(lease: &Lease) -> Option<&String> {
-    lease.metadata.annotations.as_ref()?.get(DATA_DIR_ID)
 }
 
 /// Returns the holder's identity, which is empty after a release.

@@ -70,6 +70,24 @@ pub enum LandscapeError {
     /// The Pods of a virtual cluster cannot be read.
     #[error("cannot read the Pods of a virtual cluster")]
     ReadPods(#[source] allotment_store::StoreError),
+    /// A backup has objects of a kind that this installation does not serve.
+    #[error(
+        "the backup has objects of {resource}, whose feature is turned off; start the platform with the features and \
+         permissions of the original"
+    )]
+    KindNotRestorable {
+        /// The resource, with its API group.
+        resource: String,
+    },
+    /// A step of a restore failed.
+    #[error("cannot {what}")]
+    Restore {
+        /// The failed action.
+        what: &'static str,
+        /// The cause.
+        #[source]
+        source: Box<dyn std::error::Error + Send + Sync>,
+    },
     /// An embedded manifest is invalid.
     #[error("cannot decode the embedded {kind}")]
     Manifest {

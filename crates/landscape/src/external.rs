@@ -8,6 +8,7 @@
 mod installation;
 mod optional_areas;
 mod repair;
+mod restore;
 mod retry;
 mod webhooks;
 

@@ -33,9 +33,10 @@ use allotment_syncer::{PodListeners, ProviderOptions, VirtualClusters, VirtualPr
 use kube::Client;
 
 use crate::access_drift::AccessDrift;
+use crate::backups::{BackupSettings, Backups, Kinds, watch_age};
 use crate::cluster_index::ClusterIndex;
 use crate::directory::{ClusterDirectory, ServedClusters};
-use crate::logins::Logins;
+use crate::logins::{Failures, Logins};
 use crate::metrics::ControllerMetrics;
 use crate::owners::Owners;
 use crate::prefixes::PrefixPolicy;
@@ -183,7 +184,7 @@ impl LogicalClusters {
             index.clone(),
             quotas.clone(),
         ));
-        server.set_stream_routes(SnapshotFiles::new(&tenants.snapshots, directory.clone(), virtual_clusters.clone()));
+        server.add_stream_routes(SnapshotFiles::new(&tenants.snapshots, directory.clone(), virtual_clusters.clone()));
         let shared = is_shared.then(|| Arc::new(SharedTenants::new(tenants.clone())));
         let nested = Arc::new(NestedLogicalRuntime::new(tenants.clone()));
         LogicalClusters {
@@ -242,6 +243,17 @@ impl LogicalClusters {
     pub fn serve_logins(&self, info: LoginInfo, token_lifetime: std::time::Duration) {
         self.trusts_issuer.store(info.issuer.is_some(), Ordering::Relaxed);
         self.server.set_routes(Logins::new(info, self.directory.clone(), self.env.clone(), token_lifetime));
+    }
+
+    /// Serves backups of a platform whose own objects are in this store, and reports the age of the last one.
+    pub fn serve_backups(&self, settings: BackupSettings, platform: Client, tasks: &Tasks) {
+        self.add_backup_route(settings, None);
+        watch_age(tasks, platform, &self.server);
+    }
+
+    pub(crate) fn add_backup_route(&self, settings: BackupSettings, kinds: Option<Kinds>) {
+        let directory = self.directory.clone();
+        self.server.add_stream_routes(Backups { settings, directory, kinds, failures: Failures::default() });
     }
 
     /// Checks the effect of the OIDC issuer, if there is one. Call it before the controllers start, which open the hosts.

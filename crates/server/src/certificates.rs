@@ -88,12 +88,14 @@ impl Issuer {
 }
 
 /// Returns the names under which clients reach a server: the host of its URL, and its own IP address.
-pub(crate) fn server_names(url: &str, address: SocketAddr) -> [SubjectName; 2] {
-    [name_of(url), SubjectName::Ip(address.ip())]
+pub(crate) fn server_names(url: &str, former_urls: &[String], address: SocketAddr) -> Vec<SubjectName> {
+    let mut names = vec![name_of(url), SubjectName::Ip(address.ip())];
+    names.extend(former_urls.iter().map(|url| name_of(url)));
+    names
 }
 
 /// Returns the host of a URL.
-pub(crate) fn name_of(url: &str) -> SubjectName {
+fn name_of(url: &str) -> SubjectName {
     WebhookAddress::Url(url.to_owned()).server_name().as_str().into()
 }
 

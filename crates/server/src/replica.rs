@@ -13,6 +13,7 @@
 //! With etcd as the store, every replica serves the logical clusters, whatever its role.
 
 mod cluster_server;
+mod restored_store;
 mod startup_errors;
 #[cfg(test)]
 mod tests;
@@ -34,7 +35,7 @@ use allotment_framework::{
     Acquired, DataDirId, Env, LeaderElector, LeaseTiming, RestartBackoff, Tasks, Term, supervise,
 };
 use allotment_landscape::webhook::WebhookAddress;
-use allotment_landscape::{ExternalConfig, ExternalLandscape, published_login_info};
+use allotment_landscape::{ExternalConfig, ExternalLandscape};
 use allotment_pki::{RandomKeys, SubjectName};
 use allotment_store::{EtcdOptions, Keyring};
 use allotment_system::data_dir::DataDir;
@@ -134,8 +135,6 @@ pub struct Replica {
     webhook_allowed_addresses: Vec<AddressRange>,
     audit_log: Option<AuditLog>,
     login: LoginInfo,
-    /// What the platform had published when this replica started.
-    last_login: Option<LoginInfo>,
     token_lifetime: Duration,
     openmcp: Option<openmcp::Settings>,
     webhooks: Webhooks,
@@ -214,8 +213,6 @@ impl Replica {
             let system = Api::<Namespace>::all(options.client.clone()).get("kube-system").await;
             let platform = system.context("cannot read the kube-system namespace, which identifies the API server")?;
             let platform = platform.metadata.uid.unwrap_or_default();
-            let last_login = published_login_info(&options.client).await;
-            let last_login = last_login.context("cannot read the platform's earlier addresses")?;
             let claimed = match etcd::open_optional(options.etcd.clone()).await? {
                 Some(etcd) => {
                     Some(Claimed::etcd(&dir, etcd, options.listen, options.url.clone(), Some(&platform)).await?)
@@ -258,7 +255,6 @@ impl Replica {
                 audit_log: options.audit_log,
                 openmcp: options.openmcp,
                 login: options.login,
-                last_login,
                 token_lifetime,
                 webhooks,
                 metrics,
@@ -272,6 +268,10 @@ impl Replica {
                 server.clusters.serve_shared_clusters();
                 replica.external.serve_pods(&server.clusters, &server.tasks);
                 replica.shared = Some(server);
+            }
+            if let Err(failure) = replica.adopt_restored_store(&options.client).await {
+                close(replica.shared.take()).await;
+                return Err(failure);
             }
             Ok(replica)
         })
@@ -363,11 +363,14 @@ impl Replica {
                     async move {
                         self.external.stand_by(&group).await;
                         if let Some(server) = &self.shared {
-                            self.external.revoke_as_standby(&server.clusters, &group);
                             self.external.share_caches(&server.clusters);
                             server.listen(&self.metrics);
                         }
                         synced.cancel();
+                        if let Some(server) = &self.shared {
+                            restored_store::wait_until_restored(server.clusters.server().store().as_ref()).await;
+                            self.external.revoke_as_standby(&server.clusters, &group);
+                        }
                         std::future::pending::<Infallible>().await
                     }
                 },
@@ -526,11 +529,12 @@ impl Replica {
             Ok(())
         };
         report_delay("the webhooks and CRDs", futures::future::try_join(install, serve)).await?;
-        self.external.migrate(client).await.map_err(anyhow::Error::from)?;
         let not_running = || Failure::new(Code::Failed, "the logical cluster server is not running");
         let server = served.as_ref().or(self.shared.as_ref()).ok_or_else(not_running)?;
         self.record_safeguards(client, server).await;
         let clusters = &server.clusters;
+        self.external.restore_objects(client, clusters, &|control_plane| Ok(self.hand_over(control_plane)?)).await;
+        self.external.migrate(client).await.map_err(anyhow::Error::from)?;
         // A replica on a shared store has done this at its start.
         if self.shared.is_none() {
             restored::suspend_access(clusters, client).await?;

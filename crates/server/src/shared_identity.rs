@@ -21,6 +21,8 @@ pub struct SharedIdentity {
     pub identity: Identity,
     /// The `https://HOST[:PORT]` in issued kubeconfigs and tokens.
     pub url: String,
+    /// The earlier values of `url`, newest first. Their logins and kubeconfigs stay valid.
+    pub former_urls: Vec<String>,
     /// The listen address of the server that a backup or a migration was made from, if there was a single one.
     pub listen: Option<SocketAddr>,
     /// The `kube-system` UID of the external API server, or `None` in embedded mode.
@@ -68,6 +70,7 @@ impl SharedIdentity {
                 "ca.key": (authority.pair().key_pem().as_str()),
                 "sa.key": (self.identity.service_account_key.to_pem().as_str()),
                 "url": (self.url.as_str()),
+                "formerURLs": (self.former_urls.join(" ")),
                 "listen": (listen.as_str()),
                 "platform": (self.platform.as_deref().unwrap_or_default())
             }
@@ -85,7 +88,8 @@ impl SharedIdentity {
             let identity = Identity { authority, service_account_key: PrivateKey::from_pem(field("sa.key")?)? };
             let platform = Some(field("platform")?.to_owned()).filter(|uid| !uid.is_empty());
             let listen = field("listen").ok().and_then(|address| address.parse().ok());
-            anyhow::Ok(SharedIdentity { identity, url: field("url")?.to_owned(), listen, platform })
+            let former_urls = field("formerURLs").unwrap_or_default().split_whitespace().map(str::to_owned).collect();
+            anyhow::Ok(SharedIdentity { identity, url: field("url")?.to_owned(), former_urls, listen, platform })
         };
         decode().context("the platform's keys in the store are damaged; restore the store from a backup")
     }

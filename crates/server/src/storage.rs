@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use allotment_controllers::providers::kind::Programs;
+use allotment_landscape::API_OBJECTS_TENANT;
 use allotment_pki::{CertificateAuthority, KeySource as _, RandomKeys};
 use allotment_processes::programs::{MachinePrograms, RefusedPrograms};
 use allotment_store::{Embedded, Etcd, Store};
@@ -22,6 +23,8 @@ use crate::transfer;
 
 /// The file that marks the data directory of a replica on etcd. The running replica locks it.
 const ETCD_MARKER: &str = "etcd";
+/// Maximum number of earlier URLs that stay valid.
+const MAX_FORMER_URLS: usize = 16;
 
 /// An open store.
 #[derive(Clone)]
@@ -37,6 +40,8 @@ pub(crate) struct Claimed {
     pub(crate) identity: Identity,
     /// The `https://HOST[:PORT]` in issued kubeconfigs.
     pub(crate) url: String,
+    /// The earlier values of `url`, newest first.
+    pub(crate) former_urls: Vec<String>,
 }
 
 impl Storage {
@@ -80,14 +85,20 @@ impl Claimed {
         existing: Option<Identity>,
         url: Option<String>,
     ) -> Result<Self, Failure> {
+        let own_url = format!("https://{}", listener.address);
+        let current = url.clone().unwrap_or_else(|| own_url.clone());
+        let mut former_urls = dir.former_urls()?;
+        let has_used_address = existing.is_some() && !listener.address.ip().is_unspecified();
+        if let Some(previous) = dir.url()?.or(has_used_address.then_some(own_url)) {
+            former_urls = urls_before(&current, previous, former_urls);
+        }
+
         let identity = existing.map_or_else(|| dir.new_identity(&RandomKeys, system_env().now().as_second()), Ok)?;
-        let address = listener.address;
         // The server must start on a full disk.
-        if let Err(failure) = dir.set_url(url.as_deref()) {
+        if let Err(failure) = dir.set_former_urls(&former_urls).and_then(|()| dir.set_url(url.as_deref())) {
             warn!(error = %format!("{:#}", failure.error), "failed to record --url");
         }
-        let url = url.unwrap_or_else(|| format!("https://{address}"));
-        Ok(Claimed { listener, storage: Storage::Embedded(store), identity, url })
+        Ok(Claimed { listener, storage: Storage::Embedded(store), identity, url: current, former_urls })
     }
 
     /// Joins the platform in etcd, or creates it. `platform` identifies the external API server, if there is one.
@@ -102,9 +113,10 @@ impl Claimed {
             transfer::check_servable(&store).await?;
             let dir_lock = claim_for_etcd(dir)?;
             let listener = listen::rebind(listen, dir.address()?, PortConflict::PickAnother).await?;
-            let SharedIdentity { identity, url, .. } = join(&store, listener.address, url, platform).await?;
+            let SharedIdentity { identity, url, former_urls, .. } =
+                join(&store, listener.address, url, platform).await?;
             let storage = Storage::Etcd { store: store.clone(), _dir_lock: Arc::new(dir_lock) };
-            Ok::<_, Failure>(Claimed { listener, storage, identity, url })
+            Ok::<_, Failure>(Claimed { listener, storage, identity, url, former_urls })
         };
         let claimed = claim.await;
         if claimed.is_err() {
@@ -142,10 +154,20 @@ async fn join(
             let authority = CertificateAuthority::new("allotment", RandomKeys.generate()?, now, CA_LIFETIME_SECS)?;
             let identity = Identity { authority, service_account_key: RandomKeys.generate()? };
             let url = url.clone().unwrap_or_else(|| format!("https://{address}"));
-            SharedIdentity { identity, url, listen: None, platform: platform.map(str::to_owned) }.create(store).await?
+            SharedIdentity {
+                identity,
+                url,
+                former_urls: Vec::new(),
+                listen: None,
+                platform: platform.map(str::to_owned),
+            }
+            .create(store)
+            .await?
         }
     };
-    if stored.platform.as_deref() != platform {
+    // The replica checks later whether the API server is free for it.
+    let is_unbound = platform.is_some() && tenants.iter().any(|tenant| tenant.as_str() == API_OBJECTS_TENANT);
+    if stored.platform.as_deref() != platform && !is_unbound {
         let owner = match (&stored.platform, platform) {
             (None, _) => "`allot up`".to_owned(),
             (Some(_), None) => "`allot controllers`".to_owned(),
@@ -155,14 +177,20 @@ async fn join(
         return Err(Failure::new(Code::DataDirForeign, message));
     }
     if let Some(url) = url.filter(|url| *url != stored.url) {
-        warn!(
-            "the platform moves from {} to {url}; restart the other replicas, and refresh all kubeconfigs",
-            stored.url
-        );
-        (stored.url, stored.listen) = (url, None);
+        warn!("the platform moves from {} to {url}; restart the other replicas", stored.url);
+        stored.former_urls = urls_before(&url, stored.url, stored.former_urls);
+        stored.url = url;
+        stored.listen = None;
         stored.save(store).await?;
     }
     Ok(stored)
+}
+
+/// Returns the earlier URLs of a server that had `previous` at its last start, and now has `current`.
+fn urls_before(current: &str, previous: String, former: Vec<String>) -> Vec<String> {
+    let older = former.into_iter().filter(|url| *url != previous);
+    let known = std::iter::once(previous.clone()).chain(older);
+    known.filter(|url| url != current).take(MAX_FORMER_URLS).collect()
 }
 
 /// Rejects a directory that was used with the other kind of store. The server would seem to have lost its data.
@@ -221,6 +249,7 @@ mod tests {
         let moved = Ok(("https://allot.example".to_owned(), ca));
         assert_eq!(start(&store, "127.0.0.1:3", Some("https://allot.example"), None).await, moved);
         assert_eq!(start(&store, "127.0.0.1:1", None, None).await, moved);
+        assert_eq!(SharedIdentity::load(&store).await.unwrap().unwrap().former_urls, ["https://127.0.0.1:1"]);
     }
 
     #[tokio::test]

@@ -38,6 +38,8 @@ const PKI: &str = "pki";
 pub const MIGRATED: &str = "migrated";
 const ADDRESS: &str = "address";
 const PLATFORM: &str = "platform";
+/// The file that marks a restored directory, which can still choose its API server.
+const UNBOUND: &str = "unbound";
 const MOVED: &str = "moved";
 const PROVIDERS: &str = "providers";
 /// A directory at the root of every new ext4 volume.
@@ -208,9 +210,9 @@ impl DataDir {
         self.check_not_moved()?;
         let root = self.root.display();
         let message = match (self.platform()?, uid) {
-            (Some(recorded), Some(uid)) if recorded != uid => format!(
+            (Some(recorded), Some(uid)) if recorded != uid && !self.is_unbound() => format!(
                 "data directory {root} belongs to another API server (its kube-system namespace has UID {recorded}, \
-                 not {uid}); select another one with --data-dir"
+                 not {uid}); select another one with --data-dir, or restore a backup of the whole platform"
             ),
             (None, _) if self.kubeconfig().exists() => {
                 format!("data directory {root} belongs to `allot up`; select another one with --data-dir")
@@ -263,13 +265,31 @@ impl DataDir {
         self.root.join("platform.kubeconfig")
     }
 
-    /// Records the external API server's identity on first use.
+    /// Records the external API server's identity on first use, and on the first use after a restore.
     pub fn set_platform(&self, uid: &str) -> Result<(), Failure> {
-        if self.platform()?.is_some() {
+        if self.platform()?.is_some() && !self.is_unbound() {
             return Ok(());
         }
-        let path = self.root.join(PLATFORM);
-        write_private(&path, format!("{uid}\n").as_bytes()).map_err(|error| unusable("write", &path, &error))
+        self.restore_platform(Some(uid), false)
+    }
+
+    /// Replaces the record of the API server. With `is_unbound`, the next server that uses the directory can change it.
+    pub fn restore_platform(&self, uid: Option<&str>, is_unbound: bool) -> Result<(), Failure> {
+        for (name, content) in [(PLATFORM, uid), (UNBOUND, is_unbound.then_some(""))] {
+            let path = self.root.join(name);
+            let written = match content {
+                Some(content) => write_private(&path, format!("{content}\n").as_bytes()),
+                None if path.exists() => fs::remove_file(&path),
+                None => Ok(()),
+            };
+            written.map_err(|error| unusable("write", &path, &error))?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether the directory was restored with the objects of its API server, and has not been used since.
+    pub fn is_unbound(&self) -> bool {
+        self.root.join(UNBOUND).exists()
     }
 
     /// Records the listen address.

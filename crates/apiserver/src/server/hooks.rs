@@ -1,13 +1,16 @@
 //! The optional parts of a server that its owner sets before it accepts connections.
 
+use std::sync::RwLock;
 use std::sync::{Arc, OnceLock};
 
+use allotment_machinery::sync::IgnorePoison as _;
 use allotment_store::Tenant;
 
 use super::{ApiServer, TenantState};
 use crate::audit::AuditLog;
 use crate::auth::origin::ManagedAccounts;
 use crate::auth::{EnforcedSuspension, OidcAuthenticator, Restrictions, Suspension};
+use crate::service::StreamRoutes;
 
 type TenantNames = Box<dyn Fn(&Tenant) -> Option<String> + Send + Sync>;
 
@@ -19,7 +22,7 @@ pub(super) struct Hooks {
     audit_log: OnceLock<Option<AuditLog>>,
     tenant_names: OnceLock<TenantNames>,
     routes: OnceLock<Box<dyn crate::service::Routes>>,
-    stream_routes: OnceLock<Box<dyn crate::service::StreamRoutes>>,
+    stream_routes: RwLock<Vec<Arc<dyn StreamRoutes>>>,
     restrictions: OnceLock<Box<dyn Restrictions>>,
     suspension: OnceLock<EnforcedSuspension>,
     startup_caches: OnceLock<Box<dyn crate::service::StartupCaches>>,
@@ -76,13 +79,15 @@ impl ApiServer {
         self.shared.hooks.routes.get().map(Box::as_ref)
     }
 
-    /// Adds routes that stream their bodies. Only the first call has an effect.
-    pub fn set_stream_routes(&self, routes: impl crate::service::StreamRoutes) {
-        self.shared.hooks.stream_routes.get_or_init(|| Box::new(routes));
+    /// Adds routes that stream their bodies.
+    pub fn add_stream_routes(&self, routes: impl StreamRoutes) {
+        self.shared.hooks.stream_routes.write().ignore_poison().push(Arc::new(routes));
     }
 
-    pub(crate) fn stream_routes(&self) -> Option<&dyn crate::service::StreamRoutes> {
-        self.shared.hooks.stream_routes.get().map(Box::as_ref)
+    /// Returns the routes whose prefix `is_selected` accepts.
+    pub(crate) fn stream_routes(&self, is_selected: impl Fn(&str) -> bool) -> Option<Arc<dyn StreamRoutes>> {
+        let all = self.shared.hooks.stream_routes.read().ignore_poison();
+        all.iter().find(|routes| is_selected(routes.prefix())).cloned()
     }
 
     /// Sets the restrictions for the users of the platform tenant. Only the first call has an effect.

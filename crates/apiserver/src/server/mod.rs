@@ -1,7 +1,6 @@
 //! The server's shared state: store, clock, tenants, admission chain, readiness.
 
 mod admission;
-mod backup;
 mod bases;
 mod cache_sync;
 mod context;
@@ -124,7 +123,6 @@ struct Shared {
     large_list_seats: FlowControl,
     quota_policy: OnceLock<Arc<dyn QuotaPolicy>>,
     tenant_source: OnceLock<Weak<dyn TenantSource>>,
-    backup: OnceLock<backup::BackupConfig>,
     /// The size of all client writes in flight.
     pending_writes: quota::PendingGrowth,
     webhook_allowed_addresses: OnceLock<Vec<AddressRange>>,
@@ -177,7 +175,6 @@ impl ApiServer {
                 large_list_seats: FlowControl::for_large_lists(),
                 quota_policy: OnceLock::new(),
                 tenant_source: OnceLock::new(),
-                backup: OnceLock::new(),
                 pending_writes: quota::PendingGrowth::default(),
                 webhook_allowed_addresses: OnceLock::new(),
                 tasks: TaskTracker::new(),

@@ -108,8 +108,8 @@ impl StreamRequest<'_> {
 }
 
 /// Returns the owner's handler, if the request is for it.
-pub(super) fn of<'a>(server: &'a ApiServer, parts: &Parts) -> Option<&'a dyn StreamRoutes> {
-    server.stream_routes().filter(|handler| routes::is_below(handler.prefix(), parts))
+pub(super) fn of(server: &ApiServer, parts: &Parts) -> Option<Arc<dyn StreamRoutes>> {
+    server.stream_routes(|prefix| routes::is_below(prefix, parts))
 }
 
 pub(super) async fn serve(

@@ -165,6 +165,15 @@ impl ClientConfig {
         Ok(ClientConfig { server, authority, tls_server_name: None, is_insecure: false, proxy, ..self })
     }
 
+    /// Connects to `address` in place of the server, whose name the certificate must still have.
+    ///
+    /// # Errors
+    /// Fails if the address cannot be part of a URL.
+    pub fn through(self, address: std::net::SocketAddr) -> Result<Self, ConfigError> {
+        let tls_server_name = self.server.host().map(str::to_owned);
+        Ok(ClientConfig { server: parse_server(&format!("https://{address}"))?, tls_server_name, proxy: None, ..self })
+    }
+
     /// Sets which throttled requests are repeated. The default is [`Retry::Reads`].
     #[must_use]
     pub fn with_retry(self, retry: Retry) -> Self {

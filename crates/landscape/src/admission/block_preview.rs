@@ -3,6 +3,7 @@
 use allotment_api::names::{ACCESS_NAMESPACE, ACCESS_USERS, LIVE_IN_NAME, SYSTEM_NAMESPACE};
 use allotment_api::reasons::WarningReason;
 use allotment_api::requests::{AccessRequest, SubjectKind};
+use allotment_api::restored::id_of;
 use allotment_apiserver::auth::{Origin, claimed_origin};
 use allotment_controllers::cluster_id;
 use allotment_core::access::people::{account_users, has_signed_in, namespaces_of};
@@ -139,7 +140,7 @@ fn identity_of(index: &RequestIndex, access: &AccessRequest, person: Option<Pers
         label: format!("{}/{}", namespaces_of(access).last()?, target.name),
         cluster_id: cluster_id(cluster),
         cluster: key,
-        account: format!("{OBJECT_PREFIX}{}", access.uid()?),
+        account: format!("{OBJECT_PREFIX}{}", id_of(&access.metadata)),
         person,
     })
 }

@@ -15,7 +15,7 @@ use serde_json::json;
 use tracing::warn;
 
 use super::lookup::for_each_object;
-use super::signatures::{LOCAL_NODE_KINDS, SIGNED_KINDS, is_enforced, is_signed};
+use super::signatures::{LOCAL_NODE_KINDS, RESTORED_KIND, SIGNED_KINDS, is_enforced, is_signed};
 use crate::admission_key::{AdmissionKey, COMPLETE_ANNOTATION, KEY_SECRET, LOCAL_NODES_ANNOTATION};
 
 /// Maximum number of Events for one kind in one audit.
@@ -44,7 +44,7 @@ impl BypassAudit<'_> {
         let Some(key) = AdmissionKey::read(&secret) else { return Ok(false) };
         // Until then, replicas of an earlier version can admit objects.
         let mut is_done = key.is_complete || self.env.now().as_second() >= key.unsigned_until;
-        let kinds = SIGNED_KINDS.iter().chain(&LOCAL_NODE_KINDS);
+        let kinds = SIGNED_KINDS.iter().chain(&LOCAL_NODE_KINDS).chain([&RESTORED_KIND]);
         let enabled = kinds.filter(|(_, plural, ..)| self.resources.iter().any(|name| name == plural));
         for (api_version, plural, kind, fields) in enabled {
             let (group, version) = api_version.split_once('/').unwrap_or_default();

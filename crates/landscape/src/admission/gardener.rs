@@ -7,6 +7,7 @@ use allotment_admission::placement::machines;
 use allotment_api::catalog::{self, Shoot};
 use allotment_api::gardener::{self, GardenerConfig};
 use allotment_api::nodes::names::LOCAL_NODES_VERB;
+use allotment_api::restored::id_of;
 use allotment_apiserver::registry::{Connect, Subresource};
 use allotment_apiserver::server::{self, AdmissionOperation, AdmissionRequest, InProcessAdmission};
 use allotment_apiserver::status::{ApiError, ErrorSubject};
@@ -23,7 +24,7 @@ use allotment_machinery::json::Value;
 use allotment_macros::async_impl;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use kube::{Api, ResourceExt};
+use kube::Api;
 
 use super::context::{Context, caller, denial_error};
 use super::local_nodes::require_local_nodes;
@@ -146,9 +147,8 @@ impl Connect for AdminKubeconfigs {
         {
             return Err(ApiError::forbidden(subject(), LOCAL_NODES_DENIAL));
         }
-        let uid = shoot.uid().unwrap_or_default();
-        let issued =
-            controllers.admin_kubeconfig(&ObjectKey::new(namespace, name), &uid, &cx.user.name, lifetime).await;
+        let uid = id_of(&shoot.metadata);
+        let issued = controllers.admin_kubeconfig(&ObjectKey::new(namespace, name), uid, &cx.user.name, lifetime).await;
         let AdminKubeconfig { kubeconfig, expires } = issued.map_err(|error| match error {
             AdminKubeconfigError::NoControlPlane => ApiError::conflict(subject(), &error.to_string()),
             AdminKubeconfigError::Unavailable(_) => ApiError::unavailable(error.to_string()),

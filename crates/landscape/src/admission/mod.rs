@@ -39,6 +39,7 @@ pub(crate) mod releases;
 pub(crate) mod request_defaults;
 pub(crate) mod request_limits;
 pub(crate) mod requests;
+mod restored_metadata;
 mod root_shares;
 mod runtime_warnings;
 pub(crate) mod secret_formats;
@@ -63,6 +64,7 @@ pub(crate) use deletions::Deletions;
 pub(crate) use dependents::DependentsAdmission;
 pub(crate) use freeze::Freeze;
 pub(crate) use locks::KeyedLocks;
+pub(crate) use restored_metadata::RestoredMetadata;
 
 /// The user name of the platform's controllers in embedded mode.
 pub const CONTROLLERS: &str = "system:allotment:controllers";

@@ -6,10 +6,12 @@
 
 use allotment_admission::signed_texts::{
     access_message, local_nodes_message, message_of, mounts_message_of, role_refs_message, role_refs_message_of,
+    with_id,
 };
 use allotment_api::names::{ADMISSION_SIGNATURE, API_VERSION};
 use allotment_api::nodes::names::MAY_USE_LOCAL_NODES;
 use allotment_api::requests::AccessRequest;
+use allotment_api::restored::recorded_id;
 use allotment_api::{catalog, controlplanes};
 use allotment_fields::Fields as _;
 use jiff::Timestamp;
@@ -20,9 +22,9 @@ use crate::admission_key::AdmissionKey;
 
 /// Annotation with the signature of an AccessRequest's `spec.roleRefs`. It is separate from the request's own
 /// signature, whose text must not change.
-pub(super) const ROLE_REFS_SIGNATURE: &str = "allotment.dev/role-refs-signature";
+pub(crate) const ROLE_REFS_SIGNATURE: &str = "allotment.dev/role-refs-signature";
 /// Annotation with the signature of a ClusterRequest's `spec.mounts`, which is separate for the same reason.
-pub(super) const MOUNTS_SIGNATURE: &str = "allotment.dev/mounts-signature";
+pub(crate) const MOUNTS_SIGNATURE: &str = "allotment.dev/mounts-signature";
 /// The signed kinds in Gardener's API group.
 pub(crate) const SIGNED_KINDS: [SignedKind; 6] = [
     (catalog::API_VERSION, "projects", "Project", "the owner, members, invitations, quota or toleration whitelist"),
@@ -45,6 +47,9 @@ pub(crate) const LOCAL_NODE_KINDS: [SignedKind; 5] = [
     (controlplanes::names::API_VERSION, "nodepools", "NodePool", "the spec"),
     (catalog::API_VERSION, "seeds", "Seed", "the machines or the cluster"),
 ];
+
+/// The kind whose objects only a restore signs.
+pub(crate) const RESTORED_KIND: SignedKind = (API_VERSION, "clustersnapshots", "ClusterSnapshot", "the ID");
 
 /// The API version, the resource, the kind, and the signed fields for messages.
 type SignedKind = (&'static str, &'static str, &'static str, &'static str);
@@ -100,7 +105,7 @@ pub(crate) fn was_admitted(key: &AdmissionKey, request: &AccessRequest) -> bool 
     {
         return false;
     }
-    let text = access_message(namespace, &request.spec);
+    let text = access_message(namespace, &request.spec).map(|text| with_id(text, recorded_id(&request.metadata)));
     annotations.get(ADMISSION_SIGNATURE).is_some_and(|it| verify(text, it))
         && annotations
             .get(MAY_USE_LOCAL_NODES)

@@ -23,7 +23,7 @@ use std::sync::Arc;
 use allotment_controllers::Settings;
 use k8s_openapi::api::rbac::v1::ClusterRole;
 
-use crate::admission::{BundledRoles, Chain, Context, Deletions, DependentsAdmission};
+use crate::admission::{BundledRoles, Chain, Context, Deletions, DependentsAdmission, RestoredMetadata};
 pub(crate) use descriptor::{Area, Defaults, Manifest, Ownership, Roles, write_rule};
 pub(crate) use permissions::{CLUSTER_RULES, RequiredRule, SYSTEM_NAMESPACE_RULES};
 
@@ -50,6 +50,7 @@ pub(crate) fn admission_chain(areas: &[Area], context: &Arc<Context>) -> Chain {
         .with_first(Deletions(context.clone()))
         .with_first(DependentsAdmission(context.clone()))
         .with_first(BundledRoles::new(context.clone(), cluster_roles(areas)))
+        .with_first(RestoredMetadata(context.clone()))
 }
 
 /// Returns the ClusterRoles that `areas` install.

@@ -37,8 +37,7 @@ impl ExternalLandscape {
 
     /// Audits the signatures now, and after every change of the installation. The hourly rotation is such a change.
     async fn audit(&self, client: &Client, repaired: &Notify) {
-        let resources = self.areas.iter().flat_map(Area::resources).flat_map(|(_, plurals)| plurals).collect();
-        let audit = BypassAudit { client, env: &self.env, manager: FIELD_MANAGER, resources };
+        let audit = self.bypass_audit(client);
         let mut repeats = 0_u32;
         loop {
             if self.run_audit(&audit).await {
@@ -49,6 +48,11 @@ impl ExternalLandscape {
             }
             sleep(exponential(AUDIT_DELAY, RESYNC_INTERVAL, repeats.saturating_sub(1))).await;
         }
+    }
+
+    pub(super) fn bypass_audit<'a>(&'a self, client: &'a Client) -> BypassAudit<'a> {
+        let resources = self.areas.iter().flat_map(Area::resources).flat_map(|(_, plurals)| plurals).collect();
+        BypassAudit { client, env: &self.env, manager: FIELD_MANAGER, resources }
     }
 
     /// Runs one audit. Returns whether nothing is left to check.

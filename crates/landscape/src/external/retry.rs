@@ -66,6 +66,8 @@ fn is_transient(error: &LandscapeError) -> bool {
         | LandscapeError::Foreign { .. }
         | LandscapeError::IssuerStopsPods { .. }
         | LandscapeError::ReadPods(_)
+        | LandscapeError::KindNotRestorable { .. }
+        | LandscapeError::Restore { .. }
         | LandscapeError::Nobody => false,
     }
 }

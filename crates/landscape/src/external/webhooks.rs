@@ -18,7 +18,7 @@ impl ExternalLandscape {
         let build = || {
             let chain = areas::admission_chain(&self.areas, &self.admission);
             let chain = chain.with_last(SignatureCheck(self.authenticator.key.clone()));
-            Webhook::new(chain).with_claims(self.in_flight.clone())
+            Webhook::new(chain).with_claims(self.in_flight.clone()).with_restorer(&self.user)
         };
         self.webhook.get_or_init(build).clone()
     }
@@ -31,7 +31,7 @@ impl ExternalLandscape {
         // The signer validates a write with a chain of its own.
         let rules = areas::admission_chain(&self.areas, &context);
         let chain = chain.with_last(SnapshotSigner(SnapshotAdmission(context.clone())));
-        Webhook::new(chain.with_last(Signer { key, context, rules }))
+        Webhook::new(chain.with_last(Signer { key, context, rules })).with_restorer(&self.user)
     }
 
     /// Lets the validating webhook hold the claims of catalog writes in `tasks`, until the API server has stored them.

@@ -136,16 +136,6 @@ pub async fn publish_login_info(client: &Client, info: &LoginInfo) -> Result<(),
     grant(client, SYSTEM_NAMESPACE, name, rule, json!({"kind": "Group", "name": GROUP_AUTHENTICATED})).await
 }
 
-/// Reads what [`publish_login_info`] has published last.
-///
-/// # Errors
-/// Fails if the request to the API server fails.
-pub async fn published_login_info(client: &Client) -> Result<Option<LoginInfo>, kube::Error> {
-    let published =
-        Api::<ConfigMap>::namespaced(client.clone(), SYSTEM_NAMESPACE).get_opt(login::INFO_CONFIG_MAP).await?;
-    Ok(published.and_then(|it| serde_json::from_str(it.data?.get(login::INFO_KEY)?).ok()))
-}
-
 /// Applies a Role with one rule, and its binding to one subject.
 async fn grant(client: &Client, namespace: &str, name: &str, rule: Value, subject: Value) -> kube::Result<()> {
     apply::<Role>(client, namespace, name, json!({"rules": [rule]})).await?;

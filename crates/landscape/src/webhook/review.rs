@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use allotment_api::restored::UNFINISHED;
 use allotment_apiserver::auth::UserInfo;
 use allotment_apiserver::server::{AdmissionOperation, AdmissionRequest, InProcessAdmission as _};
 use allotment_apiserver::status::ApiError;
@@ -44,11 +45,18 @@ pub enum Route {
 pub struct Webhook {
     chain: Arc<Chain>,
     in_flight: Option<Arc<InFlightWrites>>,
+    /// The user whose restores are admitted as they are.
+    restorer: Option<String>,
 }
 
 impl Webhook {
     pub(crate) fn new(chain: Chain) -> Self {
-        Webhook { chain: Arc::new(chain), in_flight: None }
+        Webhook { chain: Arc::new(chain), in_flight: None, restorer: None }
+    }
+
+    /// Admits the writes with which `user` restores an object. The rules would take them for a new request.
+    pub(crate) fn with_restorer(self, user: &str) -> Self {
+        Webhook { restorer: Some(user.to_owned()), ..self }
     }
 
     /// Makes the validating stage reject catalog writes that conflict with concurrent ones.
@@ -97,6 +105,12 @@ impl Webhook {
         Ok(Value::Object(envelope).to_vec())
     }
 
+    fn is_restore(&self, input: &Value) -> bool {
+        let is_unfinished = |object: &Value| object.entry("metadata.annotations", UNFINISHED).is_some();
+        self.restorer.as_deref() == Some(input.text("userInfo.username"))
+            && (is_unfinished(input.field("object")) || is_unfinished(input.field("oldObject")))
+    }
+
     async fn admit(&self, stage: Stage, input: &Value) -> Result<Admitted, ApiError> {
         let operation = match input.text("operation") {
             "CREATE" => AdmissionOperation::Create,
@@ -108,6 +122,9 @@ impl Webhook {
         // The kind of a subresource can be in another group, as Scale is.
         let group = input.text("resource.group");
         if !self.chain.covers(group, input.text("resource.resource"), input.text("namespace")) {
+            return Ok(Admitted::default());
+        }
+        if self.is_restore(input) {
             return Ok(Admitted::default());
         }
         let user = UserInfo {

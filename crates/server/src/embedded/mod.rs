@@ -18,6 +18,7 @@ use allotment_apiserver::tls::{ServingCertificates, server_config};
 use allotment_controllers::Settings;
 use allotment_core::quota::TenantLimits;
 use allotment_framework::{FailureSignal, LeaseTiming, Tasks};
+use allotment_landscape::BackupSettings;
 use allotment_landscape::{Config, Definitions, Landscape, VirtualClusters};
 use allotment_pki::{CertificatePair, Kubeconfig, KubeconfigUser, RandomKeys};
 use allotment_processes::control_planes::substitute::FlagCheck;
@@ -181,7 +182,8 @@ impl PlatformServer {
             uses_etcd,
         )?;
         let env = system_env();
-        let Claimed { listener, storage: store, identity, url: public_url } = claim(&dir, &options).await?;
+        let Claimed { listener, storage: store, identity, url: public_url, former_urls } =
+            claim(&dir, &options).await?;
         let address = listener.address;
         let own_url = format!("https://{address}");
         if let Some(previous) = dir.address()?.filter(|previous| *previous != address && public_url == own_url) {
@@ -191,7 +193,7 @@ impl PlatformServer {
         let now = env.now();
         // Without --url, the stored URL may be the address of another replica.
         let url = if options.url.is_some() || address.ip().is_unspecified() { public_url.clone() } else { own_url };
-        let names = certificates::server_names(&public_url, address);
+        let names = certificates::server_names(&public_url, &former_urls, address);
         let issuer = Issuer::new(&identity.authority, &names, options.leaf_lifetime);
         let certificates = issuer.serving_certificates(env.clone(), now)?;
         let root_ca_pem: Arc<str> = identity.authority.certificate().to_pem().into();
@@ -214,13 +216,19 @@ impl PlatformServer {
         server.start_event_expiry();
         let listen = (!uses_etcd).then_some(address);
         let advertised = public_url.clone();
-        let saved = shared_identity::SharedIdentity { identity, url: public_url, listen, platform: None };
-        let identity_object = move || transfer::identity_object(&saved).map_err(|error| format!("{error:#}"));
-        server.serve_backups(identity_object, options.keyring.clone());
+        let saved = shared_identity::SharedIdentity {
+            identity,
+            url: public_url,
+            former_urls: former_urls.clone(),
+            listen,
+            platform: None,
+        };
         server.expect_stored_tenants().await.context("cannot list the stored clusters")?;
 
         let tasks = Tasks::with_failure_signal(failure_signal.clone());
         fatal::monitor(&tasks, &server, &store);
+        let backups = BackupSettings { identity: transfer::identity_object(&saved)?, keyring: options.keyring.clone() };
+        landscape.clusters().serve_backups(backups, landscape.client().clone(), &tasks);
         let children = Children::new(ChildrenConfig {
             provider_dir,
             dir: dir.providers()?,
@@ -253,7 +261,9 @@ impl PlatformServer {
                 client_secret: options.public_client_secret.clone(),
             }
         });
+        server.set_former_urls(former_urls.clone());
         let info = LoginInfo {
+            former_urls,
             server: Endpoint { url: advertised, ca: Some(root_ca_pem.to_string()) },
             issuer: people,
             version: Some(env!("CARGO_PKG_VERSION").to_owned()),

@@ -8,7 +8,7 @@ use allotment_api::names::{DATA_DIR_ID, SYSTEM_NAMESPACE};
 use allotment_api::tenancy::login::{Endpoint, LoginInfo};
 use allotment_apiserver::tls::{ServingCertificates, server_config};
 use allotment_framework::{LogThrottle, Tasks, error_chain};
-use allotment_landscape::{LEASE, LogicalClusters, LogicalClustersConfig};
+use allotment_landscape::{BackupSettings, LEASE, LogicalClusters, LogicalClustersConfig};
 use allotment_machinery::sync::IgnorePoison as _;
 use allotment_pki::RandomKeys;
 use allotment_store::Keyring;
@@ -25,8 +25,9 @@ use super::startup_errors::check_reachable;
 use crate::certificates::{self, Issuer};
 use crate::env::system_env;
 use crate::metrics::Metrics;
+use crate::shared_identity::SharedIdentity;
 use crate::storage::{Claimed, Storage};
-use crate::transfer::restored;
+use crate::transfer::{identity_object, restored};
 use crate::{bootstrap, fatal, fleets, listen, service};
 
 /// Delay between attempts to acquire a data directory or address that the previous leader still holds.
@@ -59,18 +60,16 @@ struct PendingListener {
 impl Replica {
     /// Starts the logical cluster server, without accepting connections yet.
     pub(super) fn start_server(&self, claimed: Claimed) -> Result<ClusterServer, Failure> {
-        let Claimed { listener, storage: store, identity, url } = claimed;
+        let Claimed { listener, storage: store, identity, url, former_urls } = claimed;
         let env = system_env();
         let since = env.now();
-        let former_urls = self.last_login.as_ref().map(|it| it.urls_before(&url)).unwrap_or_default();
-        let mut names = certificates::server_names(&url, listener.address).to_vec();
-        names.extend(former_urls.iter().map(|url| certificates::name_of(url)));
+        let names = certificates::server_names(&url, &former_urls, listener.address);
         let issuer = Issuer::new(&identity.authority, &names, self.leaf_lifetime);
         let certificates = issuer.serving_certificates(env.clone(), since)?;
         let own = Endpoint { url: url.clone(), ca: Some(identity.authority.certificate().to_pem()) };
         let login = LoginInfo {
             server: own,
-            former_urls,
+            former_urls: former_urls.clone(),
             version: Some(env!("CARGO_PKG_VERSION").to_owned()),
             encryption_keys: self.keyring.as_ref().map(Keyring::ids).unwrap_or_default(),
             ..self.login.clone()
@@ -81,7 +80,7 @@ impl Replica {
             keys: Arc::new(RandomKeys),
             root_ca_pem: identity.authority.certificate().to_pem().into(),
             created: identity.created()?,
-            url,
+            url: url.clone(),
             home: identity.authority.certificate().fingerprint(),
             programs: store.programs(),
         };
@@ -101,6 +100,10 @@ impl Replica {
         clusters.hold_requests_until_synced();
         let tasks = Tasks::with_failure_signal(self.tasks.failure_signal().clone());
         fatal::monitor(&tasks, clusters.server(), &store);
+        let listen = (!store.is_shared()).then_some(listener.address);
+        let saved = SharedIdentity { identity, url, former_urls, listen, platform: Some(self.platform.clone()) };
+        let backups = BackupSettings { identity: identity_object(&saved)?, keyring: self.keyring.clone() };
+        self.external.serve_backups(&clusters, backups, &tasks);
         let tls = server_config(certificates.clone())?;
         let pending = Mutex::new(Some(PendingListener { listener, tls, certificates, issuer, since }));
         Ok(ClusterServer { clusters, store, login, tasks, pending })
@@ -213,7 +216,7 @@ pub(super) fn wrong_data_dir_message(dir: &Path, expected: &str, actual: Option<
     };
     format!(
         "{problem}. Use this platform's data directory ({expected}, according to annotation {DATA_DIR_ID} on Lease \
-         {SYSTEM_NAMESPACE}/{LEASE}). If that directory is permanently lost, remove the annotation, or \
+         {SYSTEM_NAMESPACE}/{LEASE}). If that directory is lost, restore a backup with `allot restore`. Without one, remove the annotation, or \
          ConfigMap {DATA_DIR_RECORD} if the Lease was deleted; the Clusters that it stored then stay unhealthy \
          until you delete them"
     )

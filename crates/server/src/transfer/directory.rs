@@ -16,7 +16,7 @@ use allotment_store::{
 use allotment_system::daemon::CONFIG_FLAG;
 use allotment_system::data_dir::marker::{MARKER_FILE, Marker};
 use allotment_system::data_dir::{DataDir, MIGRATED, unusable};
-use allotment_system::exit::Failure;
+use allotment_system::exit::{Code, Failure};
 use allotment_system::files::{create_private_dir, private_temp_dir, sync_dir};
 use allotment_system::paths;
 use anyhow::Context as _;
@@ -51,7 +51,13 @@ impl DirectoryLocation {
             return Err(no_platform(self));
         };
         let url = self.dir.url()?.unwrap_or_else(|| format!("https://{address}"));
-        Ok(SharedIdentity { identity, url, listen: Some(address), platform: self.dir.platform()? })
+        Ok(SharedIdentity {
+            identity,
+            url,
+            former_urls: self.dir.former_urls()?,
+            listen: Some(address),
+            platform: self.dir.platform()?,
+        })
     }
 
     /// Opens the store, which keeps servers out until the location is closed.
@@ -111,7 +117,12 @@ impl Location for DirectoryLocation {
             let copy = private_temp_dir("allot-backup-").context("cannot create a temporary directory")?;
             match self.read_copy(copy.path()).await {
                 Ok((revision, objects)) => {
-                    return Ok(PlatformData { objects: objects.holding(copy), revision, identity });
+                    return Ok(PlatformData {
+                        objects: objects.holding(copy),
+                        revision,
+                        identity,
+                        has_api_objects: self.dir.is_unbound(),
+                    });
                 }
                 Err(_) if attempts < MAX_COPY_ATTEMPTS => attempts += 1,
                 Err(error) => return Err(store_failure(error)),
@@ -122,7 +133,12 @@ impl Location for DirectoryLocation {
     async fn read_exclusively(&mut self) -> Result<PlatformData, Failure> {
         let identity = self.identity()?;
         let export = self.open().await?.export().await?;
-        Ok(PlatformData { revision: export.revision(), objects: export.into(), identity })
+        Ok(PlatformData {
+            revision: export.revision(),
+            objects: export.into(),
+            identity,
+            has_api_objects: self.dir.is_unbound(),
+        })
     }
 
     async fn import(&mut self, data: PlatformData, marker: &Marker) -> Result<(), Failure> {
@@ -141,11 +157,12 @@ impl Location for DirectoryLocation {
             written => written.with_context(|| cannot_write(self))?,
         }
 
-        let SharedIdentity { identity, url, listen, platform } = &data.identity;
+        let SharedIdentity { identity, url, former_urls, listen, platform } = &data.identity;
         self.dir.save_identity(identity)?;
         let address = listen.unwrap_or_else(|| listen_address(url));
         self.dir.set_address(address)?;
         self.dir.set_url((*url != format!("https://{address}")).then_some(url))?;
+        self.dir.set_former_urls(former_urls)?;
         // The directory may have belonged to a replica. Its next restart must use the embedded store.
         if let Ok(mut flags) = self.dir.flags() {
             flags.retain(|flag| !flag.starts_with("--etcd-") && !flag.starts_with("--url="));
@@ -155,11 +172,21 @@ impl Location for DirectoryLocation {
             }
             self.dir.set_flags(&flags)?;
         }
-        if let Some(uid) = platform {
-            self.dir.set_platform(uid)?;
-        }
+        self.dir.restore_platform(platform.as_deref(), data.has_api_objects)?;
         let synced = sync_dir(&self.dir.pki()).and_then(|()| sync_dir(self.dir.root()));
         synced.map_err(|error| unusable("write", self.dir.root(), &error))
+    }
+
+    async fn discard(&mut self, marker: &Marker) -> Result<(), Failure> {
+        // Any other failure, such as damage, is a reason to replace the store.
+        if let Err(failure) = self.open().await
+            && failure.code == Code::DataDirInUse
+        {
+            return Err(failure);
+        }
+        self.dir.set_marker(marker)?;
+        self.close().await;
+        Ok(())
     }
 
     async fn activate(&mut self) -> Result<(), Failure> {

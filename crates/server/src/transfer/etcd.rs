@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use allotment_core::instance::Instance;
+use allotment_landscape::has_pending_objects;
 use allotment_machinery::json;
 use allotment_machinery::object::Encoded;
 use allotment_store::{Etcd, EtcdOptions, Expect, Key, LockGuard, LockMode, Resource, Store, Template, Tenant, Write};
@@ -131,7 +132,8 @@ impl Location for EtcdLocation {
                 let identity = SharedIdentity::load(&self.store).await?.context("the platform's keys are missing")?;
                 // A restored store can be migrated before its first start.
                 let objects = objects.without_tenants(|it| is_internal(it) && it.as_str() != restored::TENANT);
-                Ok(PlatformData { objects, revision, identity })
+                let has_api_objects = has_pending_objects(&self.store).await?;
+                Ok(PlatformData { objects, revision, identity, has_api_objects })
             }
             Content::Marked(marker) => Err(marker.failure(self)),
             Content::Empty => Err(no_platform(self)),
@@ -161,6 +163,10 @@ impl Location for EtcdLocation {
             return Err(taken(self));
         }
         Ok(self.replace_data(data).await.with_context(|| cannot_write(self))?)
+    }
+
+    async fn discard(&mut self, marker: &Marker) -> Result<(), Failure> {
+        self.retire(marker).await
     }
 
     async fn activate(&mut self) -> Result<(), Failure> {

@@ -14,6 +14,7 @@ use std::io::{Seek as _, Write};
 use std::sync::Arc;
 
 use allotment_core::instance::Instance;
+use allotment_landscape::API_OBJECTS_TENANT;
 use allotment_machinery::object::Encoded;
 use allotment_store::{Entry, Export, Key, Keyring, Records, Revision, Summary, Tenant};
 use allotment_system::data_dir::marker::Marker;
@@ -35,6 +36,8 @@ pub struct PlatformData {
     /// The revision at which the objects were read.
     pub revision: Revision,
     pub identity: SharedIdentity,
+    /// Whether `objects` include those of an external API server, so that the data can move to another one.
+    pub has_api_objects: bool,
 }
 
 /// The content of a location.
@@ -67,6 +70,9 @@ pub trait Location: fmt::Display {
     /// Sets `marker`, then replaces any data with `data`, at higher revisions.
     async fn import(&mut self, data: PlatformData, marker: &Marker) -> Result<(), Failure>;
 
+    /// Sets `marker` on a platform, so that an import replaces it. Fails if a server is running.
+    async fn discard(&mut self, marker: &Marker) -> Result<(), Failure>;
+
     /// Makes imported data servable. It can be repeated.
     async fn activate(&mut self) -> Result<(), Failure>;
 
@@ -83,7 +89,7 @@ pub trait Location: fmt::Display {
 impl PlatformData {
     /// Verifies a whole backup, and passes each of its objects to `visit`. The result reads the file again.
     ///
-    /// The state that replicas rebuild is left out.
+    /// The state that replicas rebuild is left out. `visit` gets the objects of an external API server as the platform's.
     pub async fn from_backup(
         mut file: File,
         keyring: Option<Keyring>,
@@ -91,17 +97,23 @@ impl PlatformData {
     ) -> anyhow::Result<(Self, Summary)> {
         let key = shared_identity::key();
         let mut identity = None;
+        let mut has_api_objects = false;
         let records = Records::from_archive(file.try_clone()?, keyring.clone());
         let mut sort = |tenant: &Tenant, entry: &Arc<Entry>| match tenant.is_hidden() {
             true if entry.key(tenant) == key => identity = Some(entry.clone()),
+            true if tenant.as_str() == API_OBJECTS_TENANT => {
+                has_api_objects = true;
+                visit(&Tenant::platform(), entry);
+            }
             true => {}
             false => visit(tenant, entry),
         };
-        let summary = records.scan(|tenant| !tenant.is_hidden(), &mut sort).await?;
+        let summary =
+            records.scan(|tenant| !tenant.is_hidden() || tenant.as_str() == API_OBJECTS_TENANT, &mut sort).await?;
         let identity = SharedIdentity::decode(identity.as_deref().context("the platform's keys are missing")?)?;
         file.rewind()?;
         let objects = Records::from_archive(file, keyring).without_tenants(is_internal);
-        Ok((PlatformData { objects, revision: summary.revision, identity }, summary))
+        Ok((PlatformData { objects, revision: summary.revision, identity, has_api_objects }, summary))
     }
 
     /// Makes the data of a backup a new instance of its platform.
@@ -114,6 +126,20 @@ impl PlatformData {
     pub async fn write_backup(self, keyring: Option<Keyring>, out: &mut dyn Write) -> anyhow::Result<()> {
         let (key, body) = identity_object(&self.identity)?;
         Ok(self.objects.without_tenants(is_internal).with_tenant(key, body).write_archive(keyring, out).await?)
+    }
+
+    /// Returns whether a restore of `backup` in place of this data loses nothing: the data is that of a new installation in
+    /// external mode, or of a restore of the same platform that no leader has finished.
+    pub async fn can_give_way_to(self, backup: &PlatformData) -> anyhow::Result<bool> {
+        if self.identity.platform.is_none() {
+            return Ok(false);
+        }
+        if self.has_api_objects {
+            return Ok(self.new_marker().platform == backup.new_marker().platform);
+        }
+
+        let summary = self.objects.scan(|tenant| !is_internal(tenant), &mut |_, _| {}).await?;
+        Ok(summary.tenants == 0)
     }
 
     /// Returns the revision above which a target stores the objects.

@@ -87,22 +87,6 @@ pub fn verify_archive(file: impl Read) -> Result<bool, ArchiveError> {
 }
 
 impl Export {
-    /// Returns the pieces of a backup file. Each is encoded on demand, and encrypted if there is a keyring.
-    pub fn into_archive(self, keyring: Option<Keyring>) -> impl Iterator<Item = Bytes> + Send + 'static {
-        let mut records = self.records();
-        let mut writer = Some(ArchiveWriter::new(keyring));
-        std::iter::from_fn(move || {
-            let active = writer.as_mut()?;
-            for record in records.by_ref() {
-                if let Some(piece) = active.push(&record) {
-                    return Some(piece);
-                }
-            }
-            // Taking the writer ends the iteration after the last piece.
-            writer.take().map(ArchiveWriter::finish)
-        })
-    }
-
     /// Reads a backup file.
     ///
     /// # Errors

@@ -5,6 +5,7 @@ use std::io::{self, Read, Write};
 use std::sync::Arc;
 
 use allotment_machinery::object::Encoded;
+use bytes::Bytes;
 use futures::stream::{self, BoxStream, Stream, StreamExt as _, TryStreamExt as _};
 
 use super::archive::{ArchiveReader, ArchiveWriter};
@@ -95,6 +96,21 @@ impl Records {
         Records::new(self.stream.chain(stream::iter(added).map(Ok)))
     }
 
+    /// Puts a tenant with these objects before the others. The records must not have that tenant yet.
+    #[must_use]
+    pub fn after_tenant(
+        self,
+        tenant: Tenant,
+        objects: impl Stream<Item = io::Result<(Key, Encoded)>> + Send + 'static,
+    ) -> Self {
+        let head = stream::iter([Ok(Record::Tenant(tenant, None))]);
+        let objects = objects.err_into().map_ok(|(key, body)| {
+            let tenant = key.tenant.clone();
+            Record::Object(tenant, Arc::new(Entry::of(key, Revision(1), body)))
+        });
+        Records::new(head.chain(objects).chain(self.stream))
+    }
+
     /// Replaces each object for which `edit` returns a new body.
     #[must_use]
     pub fn edit(self, mut edit: impl FnMut(&Tenant, &Entry) -> io::Result<Option<Encoded>> + Send + 'static) -> Self {
@@ -134,14 +150,26 @@ impl Records {
     ///
     /// # Errors
     /// Fails if the source is unreadable or `out` fails. The file is then truncated.
-    pub async fn write_archive(mut self, keyring: Option<Keyring>, out: &mut dyn Write) -> Result<(), TransferError> {
-        let mut writer = ArchiveWriter::new(keyring);
-        while let Some(record) = self.stream.try_next().await? {
-            if let Some(piece) = writer.push(&record) {
-                out.write_all(&piece)?;
-            }
+    pub async fn write_archive(self, keyring: Option<Keyring>, out: &mut dyn Write) -> Result<(), TransferError> {
+        let mut pieces = self.into_archive(keyring);
+        while let Some(piece) = pieces.try_next().await? {
+            out.write_all(&piece)?;
         }
-        Ok(out.write_all(&writer.finish())?)
+        Ok(())
+    }
+
+    /// Returns the pieces of a backup file. Each is encoded on demand, and encrypted if there is a keyring.
+    pub fn into_archive(self, keyring: Option<Keyring>) -> BoxStream<'static, Result<Bytes, TransferError>> {
+        let pieces = stream::try_unfold(Some((self.stream, ArchiveWriter::new(keyring))), |state| async move {
+            let Some((mut records, mut writer)) = state else { return Ok(None) };
+            while let Some(record) = records.try_next().await? {
+                if let Some(piece) = writer.push(&record) {
+                    return Ok(Some((piece, Some((records, writer)))));
+                }
+            }
+            Ok(Some((writer.finish(), None)))
+        });
+        pieces.boxed()
     }
 }
 

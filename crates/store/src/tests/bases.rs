@@ -134,7 +134,9 @@ async fn copies_share_after_a_restore() {
     let source = sample().await;
     fill(&source).await;
     let export = source.export().await.unwrap();
-    assert!(export.clone().into_archive(None).next().unwrap().starts_with(b"allotment-backup 3\n"));
+    let mut file = Vec::new();
+    crate::Records::from(export.clone()).write_archive(None, &mut file).await.unwrap();
+    assert!(file.starts_with(b"allotment-backup 3\n"));
     let (restored, imported, dir) = (collect(export.into()).await, Memory::default(), private_temp_dir());
     restored.import_into(&imported).await.unwrap();
     check(&imported).await;

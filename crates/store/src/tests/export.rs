@@ -1,5 +1,6 @@
 //! Exports: consistency under writes, the backup file and imports.
 
+use futures::FutureExt as _;
 use std::sync::Arc;
 
 use super::directory::private_temp_dir;
@@ -45,7 +46,9 @@ pub(crate) fn content(export: &Export) -> Vec<String> {
 }
 
 fn archive(export: Export, keyring: Option<&Keyring>) -> Vec<u8> {
-    export.into_archive(keyring.cloned()).flatten().collect()
+    let mut file = Vec::new();
+    Records::from(export).write_archive(keyring.cloned(), &mut file).now_or_never().unwrap().unwrap();
+    file
 }
 
 #[tokio::test]

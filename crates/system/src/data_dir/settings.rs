@@ -8,6 +8,7 @@ use crate::exit::{Code, Failure};
 use crate::files::write_private;
 
 const URL: &str = "url";
+const FORMER_URLS: &str = "former-urls";
 const FLAGS: &str = "flags";
 
 impl DataDir {
@@ -18,6 +19,15 @@ impl DataDir {
 
     pub fn set_url(&self, url: Option<&str>) -> Result<(), Failure> {
         self.write_setting(URL, url)
+    }
+
+    /// Returns the earlier URLs of the embedded store's server, newest first.
+    pub fn former_urls(&self) -> Result<Vec<String>, Failure> {
+        Ok(self.read_setting(FORMER_URLS)?.unwrap_or_default().lines().map(str::to_owned).collect())
+    }
+
+    pub fn set_former_urls(&self, urls: &[String]) -> Result<(), Failure> {
+        self.write_setting(FORMER_URLS, (!urls.is_empty()).then_some(&urls.join("\n")))
     }
 
     /// Returns the recorded flags of the last `allot up`.

@@ -22,10 +22,10 @@ use tokio::sync::mpsc;
 use tokio::time::sleep;
 use tokio_util::task::TaskTracker;
 
-use super::caller::forbidden;
 use super::pace::Pace;
 use super::{Transfer, refused, store_failure, volume_failure};
 use crate::admission::lookup::Permission;
+use crate::caller::forbidden;
 use crate::snapshots::marker::Marker;
 use crate::snapshots::unavailable;
 
@@ -97,7 +97,7 @@ impl Transfer {
     async fn until_denied(&self) -> ApiError {
         loop {
             sleep(AUTHORIZATION_INTERVAL).await;
-            for result in [self.authorize_export().await, self.check_impersonation().await] {
+            for result in [self.authorize_export().await, self.caller.check_impersonation(&self.platform).await] {
                 // A short failure of the platform API must not end an export of hours.
                 if let Err(error) = result
                     && error.code == 403

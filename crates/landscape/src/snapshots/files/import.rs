@@ -28,12 +28,12 @@ use kube::api::PostParams;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 
-use super::caller::forbidden;
 use super::objects::{Destination, Objects, Rejection};
 use super::reader::Reader;
 use super::volumes::Unpacker;
 use super::{Transfer, api_failure, refused, store_failure};
 use crate::admission::lookup::Permission;
+use crate::caller::forbidden;
 use crate::snapshots::marker::Marker;
 use crate::snapshots::{content, unavailable};
 

@@ -7,7 +7,6 @@
 //!   their arrival.
 //! - A stalled or slow client loses its slots, and so does an export whose caller loses the permission.
 
-mod caller;
 mod export;
 mod import;
 mod objects;
@@ -23,6 +22,7 @@ use allotment_api::requests::ClusterSnapshot;
 use allotment_apiserver::service::{StreamBody, StreamRequest, StreamRoutes};
 use allotment_apiserver::status::ApiError;
 use allotment_controllers::runtimes::logical::SnapshotError;
+use allotment_core::access::people::describe_block;
 use allotment_core::requests::RequestIndex;
 use allotment_core::snapshots::file::{ImportOptions, ROUTE};
 use allotment_core::write::ObjectKey;
@@ -32,9 +32,10 @@ use allotment_syncer::{FileVolumes, VirtualClusters};
 use allotment_volumes::{Failure, Shares};
 use http::Method;
 use kube::{Api, Client};
-use tracing::warn;
 
 use super::StoredSnapshots;
+use crate::admission::lookup::{Permission, is_allowed};
+use crate::caller::{self, api_failure, forbidden};
 use crate::directory::ClusterDirectory;
 use crate::logins::Failures;
 
@@ -142,6 +143,20 @@ impl Transfer {
         Ok(controllers.with_index(read))
     }
 
+    async fn has_permission(&self, permission: Permission<'_>) -> Result<bool, ApiError> {
+        is_allowed(&self.platform, &self.caller.user, permission).await.map_err(api_failure)
+    }
+
+    /// Refuses a caller who is blocked in the snapshot's namespace, or on the whole platform.
+    fn check_blocks(&self) -> Result<(), ApiError> {
+        for user in &self.caller.unchecked {
+            if let Some(block) = self.with_state(|state| state.find_block(&self.key.namespace, user).cloned())? {
+                return Err(forbidden(describe_block(&block.namespace, user)));
+            }
+        }
+        Ok(())
+    }
+
     fn volumes(&self) -> FileVolumes {
         FileVolumes::new(self.virtual_clusters.clone(), self.platform.clone())
     }
@@ -161,12 +176,6 @@ fn refused(message: impl Into<String>) -> ApiError {
 
 fn starting() -> ApiError {
     ApiError::unavailable("the platform is starting; retry")
-}
-
-/// Logs the cause, which the caller must not see.
-fn api_failure(error: impl std::fmt::Display) -> ApiError {
-    warn!(%error, "failed to serve the file of a snapshot");
-    ApiError::unavailable("the platform API failed; retry, or ask an administrator to check the platform's log")
 }
 
 fn store_failure(error: SnapshotError) -> ApiError {

@@ -1,6 +1,6 @@
-//! Authenticates and authorizes the caller of the route.
+//! Authenticates the callers of the routes for snapshot files and backups.
 //!
-//! In external mode, the platform API has the users. The route then checks their credentials as an extension API
+//! In external mode, the platform API has the users. A route then checks their credentials as an extension API
 //! server does: a token with a TokenReview, and a certificate against the CAs that the API server publishes.
 
 use std::time::Duration;
@@ -8,13 +8,12 @@ use std::time::Duration;
 use allotment_apiserver::auth::{GROUP_AUTHENTICATED, UserInfo};
 use allotment_apiserver::service::StreamRequest;
 use allotment_apiserver::status::ApiError;
-use allotment_core::access::people::describe_block;
 use allotment_pki::CaBundle;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Api, Client};
 use tokio::time::timeout;
+use tracing::warn;
 
-use super::{Transfer, api_failure};
 use crate::admission::lookup::{Permission, is_allowed};
 use crate::logins::{Failures, review_token};
 use crate::owners::platform_party;
@@ -29,23 +28,16 @@ const MAX_GROUPS: usize = 16;
 const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// An authenticated caller.
-pub(super) struct Caller {
+pub(crate) struct Caller {
     /// The user after impersonation.
-    pub(super) user: UserInfo,
+    pub(crate) user: UserInfo,
     /// The user whose permission to impersonate must last as long as an export.
     impersonator: Option<UserInfo>,
     /// The users whose blocks the platform API does not enforce.
-    unchecked: Vec<String>,
+    pub(crate) unchecked: Vec<String>,
 }
 
-impl Caller {
-    /// Returns the name under which the caller shares limits with their other identities.
-    pub(super) fn party(&self) -> String {
-        platform_party(&self.user.name)
-    }
-}
-
-pub(super) async fn authenticate(
+pub(crate) async fn authenticate(
     request: &StreamRequest<'_>,
     platform: &Client,
     failures: &Failures,
@@ -78,29 +70,20 @@ pub(super) async fn authenticate(
     Ok(Caller { user, impersonator: Some(authenticated), unchecked })
 }
 
-impl Transfer {
-    pub(super) async fn has_permission(&self, permission: Permission<'_>) -> Result<bool, ApiError> {
-        is_allowed(&self.platform, &self.caller.user, permission).await.map_err(api_failure)
+impl Caller {
+    /// Returns the name under which the caller shares limits with their other identities.
+    pub(crate) fn party(&self) -> String {
+        platform_party(&self.user.name)
     }
 
     /// Refuses a caller who can no longer impersonate their user, such as one whose invitation was revoked.
-    pub(super) async fn check_impersonation(&self) -> Result<(), ApiError> {
-        let Some(impersonator) = &self.caller.impersonator else { return Ok(()) };
-        require_impersonation(&self.platform, impersonator, permission_to_impersonate(&self.caller.user.name)).await
-    }
-
-    /// Refuses a caller who is blocked in the snapshot's namespace, or on the whole platform.
-    pub(super) fn check_blocks(&self) -> Result<(), ApiError> {
-        for user in &self.caller.unchecked {
-            if let Some(block) = self.with_state(|state| state.find_block(&self.key.namespace, user).cloned())? {
-                return Err(forbidden(describe_block(&block.namespace, user)));
-            }
-        }
-        Ok(())
+    pub(crate) async fn check_impersonation(&self, platform: &Client) -> Result<(), ApiError> {
+        let Some(impersonator) = &self.impersonator else { return Ok(()) };
+        require_impersonation(platform, impersonator, permission_to_impersonate(&self.user.name)).await
     }
 }
 
-pub(super) fn forbidden(message: String) -> ApiError {
+pub(crate) fn forbidden(message: String) -> ApiError {
     ApiError::new(403, "Forbidden", message)
 }
 
@@ -188,4 +171,10 @@ fn parse_service_account(user: &str) -> Option<(&str, &str)> {
 
 fn unauthorized(message: String) -> ApiError {
     ApiError::new(401, "Unauthorized", message)
+}
+
+/// Logs the cause, which the caller must not see.
+pub(crate) fn api_failure(error: impl std::fmt::Display) -> ApiError {
+    warn!(%error, "failed to serve a file, because the platform API failed");
+    ApiError::unavailable("the platform API failed; retry, or ask an administrator to check the platform's log")
 }
