@@ -285,7 +285,7 @@ pub(crate) enum Command {
     Release(Release),
     /// Write a backup of the running platform and all its logical clusters
     Backup(Backup),
-    /// Restore a backup to an empty data directory or etcd prefix
+    /// Restore a backup to a data directory, an etcd prefix or the Helm chart
     Restore(Restore),
     /// End the suspension of access on a restored platform
     ConfirmAccess(ConfirmAccess),

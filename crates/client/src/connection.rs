@@ -130,6 +130,16 @@ impl PlatformClient {
         config.and_then(|config| config.client()).map_err(|error| unusable(&self.files, &error))
     }
 
+    /// Works like [`Self::for_server`], for a server whose port is forwarded to `address`.
+    pub(crate) fn for_server_through(
+        &self,
+        server: &allotment_api::tenancy::login::Endpoint,
+        address: std::net::SocketAddr,
+    ) -> anyhow::Result<kube::Client> {
+        let config = self.config.clone().for_server(&server.url, server.ca.as_deref());
+        config.and_then(|config| config.through(address)?.client()).map_err(|error| unusable(&self.files, &error))
+    }
+
     /// Builds the client without contacting the server.
     fn open(target: &Target, on_warning: OnWarning) -> anyhow::Result<Self> {
         PlatformClient::new(select(target)?, on_warning)

@@ -2,6 +2,7 @@
 //! console share.
 
 pub mod access;
+pub mod backups;
 pub mod calls;
 pub mod catalog;
 pub mod clusters;

@@ -113,13 +113,17 @@ pub(crate) struct StoreNewKey {
 #[command(after_help = "\
 Examples:
   allot backup platform.backup
+  allot backup /srv/backups --keep 7
   allot backup platform.backup --data-dir ./clusters
 
-By default, asks `allot up` for the backup, which needs the cluster-admin role. With --data-dir or --etcd-servers, \
+By default, asks the running platform for the backup, which needs the cluster-admin role. With --data-dir or --etcd-servers, \
 reads the store directly, whether or not a server is running.")]
 pub(crate) struct Backup {
     /// File to create, or `-` for standard output
     pub(crate) file: PathBuf,
+    /// Treat FILE as a directory: add a dated file to it, and then delete all but this many of the newest
+    #[arg(long, value_name = "COUNT")]
+    pub(crate) keep: Option<std::num::NonZeroUsize>,
     /// Read this data directory instead of asking the server
     #[arg(long, value_name = "DIR", conflicts_with = "etcd_servers")]
     pub(crate) data_dir: Option<PathBuf>,
@@ -135,15 +139,28 @@ pub(crate) struct Backup {
 Examples:
   allot restore platform.backup --data-dir ./restored --dry-run
   allot restore platform.backup --data-dir ./restored --invalidate-access
+  allot restore platform.backup --chart --take-over
 
 A backup cannot know what was revoked after it was made. The restored platform therefore suspends all access until you \
 run `allot confirm-access`. Only its admin kubeconfig and the Pods of its clusters keep working.")]
 pub(crate) struct Restore {
-    /// File that `allot backup` wrote
+    /// File that `allot backup` wrote, or `-` for standard input
     pub(crate) file: PathBuf,
     /// Empty data directory to restore to [default: the same as for `allot up`]
     #[arg(long, value_name = "DIR", conflicts_with = "etcd_servers")]
     pub(crate) data_dir: Option<PathBuf>,
+    /// Restore to the platform that the Helm chart runs in the kubeconfig's cluster
+    #[arg(long, conflicts_with_all = ["data_dir", "etcd_servers", "encryption_key_file", "dry_run"])]
+    pub(crate) chart: bool,
+    /// Marks the command that --chart runs in a Pod
+    #[arg(long, hide = true)]
+    pub(crate) in_chart: bool,
+    /// Discard the clusters that the target has now
+    #[arg(long)]
+    pub(crate) replace: bool,
+    /// Maximum time for a restore with --chart
+    #[arg(long, value_name = "DURATION", default_value = "30m", value_parser = duration::parse)]
+    pub(crate) timeout: Duration,
     /// Confirm the restored access beforehand, also what was revoked after the backup
     #[arg(long)]
     pub(crate) keep_access: bool,

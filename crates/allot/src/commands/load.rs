@@ -14,6 +14,7 @@ use allotment_client::clusters::local_nodes::{control_plane_at, control_plane_of
 use allotment_client::clusters::{loaded_images, request_status};
 use allotment_client::connection::{self, PlatformClient, Target};
 use allotment_client::hosts;
+use allotment_controllers::cluster_id;
 use allotment_controllers::shoot_control_plane_uid;
 use allotment_core::agent::workers::selects_local_nodes;
 use allotment_core::nodes::NodeNetwork;
@@ -242,7 +243,7 @@ async fn find_shoot(platform: &PlatformClient, namespace: &str, name: &str) -> O
     let Some(request) = requests_in(platform, namespace).get_opt(name).await.ok()? else {
         return Api::<Shoot>::namespaced(platform.client.clone(), namespace).get(name).await.ok();
     };
-    let uid = request_status::cluster(platform, &request).await?.uid()?;
+    let uid = cluster_id(&request_status::cluster(platform, &request).await?);
     let selector = ListParams::default().labels(&format!("{CLUSTER_UID}={uid}"));
     let mut shoots = Api::<Shoot>::all(platform.client.clone()).list(&selector).await.ok()?.items;
     // Another project can copy the label, and must not get the image.

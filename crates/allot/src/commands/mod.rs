@@ -224,7 +224,7 @@ fn dispatch(target: &Target, command: Command) -> LocalBoxFuture<'_, Outcome> {
         Command::Backup(arguments) => Box::pin(store::backup::run(target, arguments)),
         Command::ConfirmAccess(arguments) => Box::pin(store::confirm_access::run(target, arguments)),
         Command::TakeOver => Box::pin(store::take_over::run(target)),
-        Command::Restore(arguments) => Box::pin(store::restore::run(arguments)),
+        Command::Restore(arguments) => Box::pin(store::restore::run(target, arguments)),
         Command::Assets(AssetsCommand::Install(arguments)) => Box::pin(assets::install(target, arguments)),
         Command::Assets(AssetsCommand::List(arguments)) => Box::pin(async move { assets::list(arguments) }),
         Command::Channels(ChannelsCommand::Export(arguments)) => Box::pin(async move { channels::export(&arguments) }),

@@ -10,7 +10,9 @@ pub(super) mod migrate;
 mod missing_volumes;
 pub(super) mod new_key;
 pub(super) mod restore;
+mod rotation;
 pub(super) mod take_over;
+mod unmovable;
 
 use std::path::PathBuf;
 

@@ -9,7 +9,7 @@ use allotment_api::controlplanes::NestedControlPlane;
 use allotment_api::hosts::HostConfig;
 use allotment_api::names::{CLUSTER_UID, PLANES_NAMESPACE};
 use allotment_api::requests::{Cluster, ClusterRequest, ObjectRef};
-use allotment_controllers::MOVED_FROM;
+use allotment_controllers::cluster_id;
 use allotment_core::providers::node_pool::NodesSummary;
 use allotment_system::exit::Failure;
 use anyhow::anyhow;
@@ -88,7 +88,7 @@ pub async fn control_plane_of(
     platform: &PlatformClient,
     cluster: &Cluster,
 ) -> anyhow::Result<Option<NestedControlPlane>> {
-    let uid = cluster.annotations().get(MOVED_FROM).cloned().or_else(|| cluster.uid()).unwrap_or_default();
+    let uid = cluster_id(cluster);
     let planes = Api::<NestedControlPlane>::namespaced(platform.client.clone(), PLANES_NAMESPACE);
     Ok(planes.list(&ListParams::default().labels(&format!("{CLUSTER_UID}={uid}"))).await.map_err(explain)?.items.pop())
 }

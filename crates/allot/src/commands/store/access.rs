@@ -10,7 +10,7 @@ use crate::output::table;
 
 /// The next step after a restore.
 pub(super) const SUSPENSION_HINT: &str = "\
-All access is suspended, except for the admin kubeconfig and the clusters' Pods. Start the server, review the list with \
+All access is suspended, except for the admin kubeconfig and the clusters' Pods. Once the server runs, review the list with \
 `allot confirm-access --dry-run`, and then run `allot confirm-access`.";
 /// The content of a cell that does not apply.
 const NONE: &str = "-";
@@ -91,7 +91,7 @@ impl ReturningAccess {
     pub(super) fn tidy(&mut self) {
         let has_platform = self.has_platform;
         self.entries.retain(|entry| {
-            // In external mode, the AccessRequests are not in the backup, so their ServiceAccounts are listed instead.
+            // A backup of only the store in external mode has no AccessRequests, so their ServiceAccounts are listed instead.
             let has_own_entry = has_platform && [ACCESS_NAMESPACE, LOGIN_NAMESPACE].contains(&entry.namespace.as_str());
             entry.kind != EntryKind::ServiceAccount || !(has_own_entry || entry.name == "default")
         });

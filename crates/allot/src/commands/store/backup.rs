@@ -5,50 +5,58 @@ use std::io::{self, BufReader, IsTerminal as _, Seek as _, Write as _};
 use std::path::Path;
 use std::time::Duration;
 
+use allotment_client::backups::{download, record_success};
 use allotment_client::calls::errors;
 use allotment_client::connection::{self, PlatformClient, Target};
-use allotment_framework::client::StreamResponse;
 use allotment_server::transfer::Side;
 use allotment_store::{Keyring, Records, verify_archive};
 use allotment_system::exit::{Code, Failure, Outcome};
 use allotment_system::files::NewFile;
 use anyhow::{Context as _, anyhow, bail};
-use http::StatusCode;
-use http_body_util::BodyExt as _;
 
 use super::location;
 use super::missing_volumes::MissingVolumes;
+use super::rotation::Rotation;
 use crate::cli::Backup;
 use crate::output::note;
 
 /// Time to download a backup, which is enough for the largest store on a slow network.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(3600);
 
+const ONLY_THE_STORE: &str = "The backup lacks the objects of the API server, so it can be restored only there. For a backup of \
+    the whole platform, omit --data-dir and --etcd-servers.";
+
 /// Takes a backup through the API server, or directly from the store that the flags select.
 pub(crate) async fn run(target: &Target, arguments: Backup) -> Outcome {
-    let Backup { file: path, data_dir, etcd, encryption } = arguments;
+    let Backup { file: path, keep, data_dir, etcd, encryption } = arguments;
     let is_direct = data_dir.is_some() || etcd.is_set();
     if !is_direct && encryption.encryption_key_file.is_some() {
         let message = "--encryption-key-file needs --data-dir or --etcd-servers; a server encrypts with its own key";
         return Err(Failure::new(Code::Usage, message));
     }
+
+    let rotation = keep.map(|count| Rotation::open(&path, count)).transpose()?;
+    let path = rotation.as_ref().map_or(path, Rotation::next_path);
     let cannot_write = || format!("cannot write the backup {}", path.display());
     let output = Output::create(&path).with_context(cannot_write)?;
     let mut file = output.as_file();
     let keyring = encryption.keyring()?;
     let mut platform = None;
+    let mut lacks_api_objects = false;
     if is_direct {
         let keyring = keyring.clone();
         let mut source = location(data_dir, &etcd, &encryption, Side::Source).await?;
-        let write =
-            async { Ok(source.read().await?.write_backup(keyring, &mut file).await.with_context(cannot_write)?) };
+        let write = async {
+            let data = source.read().await?;
+            lacks_api_objects = data.identity.platform.is_some() && !data.has_api_objects;
+            Ok(data.write_backup(keyring, &mut file).await.with_context(cannot_write)?)
+        };
         let written: Outcome = write.await;
         source.close().await;
         written?;
     } else {
-        let mut write = |piece: &[u8]| file.write_all(piece).with_context(cannot_write);
         let platform = platform.insert(connection::discover_strictly(target).await?.connect().await?);
-        let downloaded = tokio::time::timeout(DOWNLOAD_TIMEOUT, download(platform, &mut write)).await;
+        let downloaded = tokio::time::timeout(DOWNLOAD_TIMEOUT, download(platform, &mut file)).await;
         downloaded.map_err(|_| anyhow!("the download did not finish within {} s", DOWNLOAD_TIMEOUT.as_secs()))??;
     }
     let size = file.stream_position()?;
@@ -63,6 +71,18 @@ pub(crate) async fn run(target: &Target, arguments: Backup) -> Outcome {
         false => format!("Wrote {name} ({size} KiB). It is not encrypted, and holds all Secrets and private keys."),
     });
     missing.iter().for_each(|text| note(text));
+    if lacks_api_objects {
+        note(ONLY_THE_STORE);
+    }
+
+    if let Some(rotation) = rotation {
+        rotation.delete_surplus(&path)?;
+    }
+    if let Some(platform) = &platform
+        && let Err(error) = record_success(platform, keep.is_some()).await
+    {
+        note(&format!("warning: the alert for stale backups does not know of this one: {}", errors::explain(&error)));
+    }
     Ok(())
 }
 
@@ -122,32 +142,6 @@ impl Output {
                 io::copy(&mut file, &mut io::stdout().lock())?;
                 io::stdout().flush()
             }
-        }
-    }
-}
-
-/// Passes the backup to `write` as it arrives.
-async fn download(platform: &PlatformClient, write: &mut dyn FnMut(&[u8]) -> anyhow::Result<()>) -> anyhow::Result<()> {
-    let request = http::Request::get("/backup").extension(StreamResponse).body(Vec::new().into())?;
-    let failed = |cause: &str| anyhow!("cannot get a backup from {}: {cause}", platform.server);
-    let response = platform.client.send(request).await.map_err(|error| failed(&errors::explain(&error)))?;
-    let status = response.status();
-    let mut body = response.into_body();
-    match status {
-        StatusCode::OK => {
-            while let Some(frame) = body.frame().await {
-                let frame = frame.map_err(|error| failed(&errors::explain(&error)))?;
-                frame.data_ref().map_or(Ok(()), |piece| write(piece))?;
-            }
-            Ok(())
-        }
-        StatusCode::NOT_FOUND => {
-            Err(failed("only `allot up` serves backups; for `allot controllers`, pass --data-dir or --etcd-servers"))
-        }
-        _ => {
-            let body = body.collect().await.map_err(|error| failed(&errors::explain(&error)))?.to_bytes();
-            let error: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
-            Err(failed(error["message"].as_str().unwrap_or(status.as_str())))
         }
     }
 }

@@ -120,6 +120,10 @@ mod tests {
             self.inner.import(data, marker).await.and_then(|()| self.after("import"))
         }
 
+        async fn discard(&mut self, marker: &Marker) -> Outcome {
+            self.inner.discard(marker).await
+        }
+
         async fn activate(&mut self) -> Outcome {
             self.inner.activate().await.and_then(|()| self.after("activate"))
         }

@@ -13,7 +13,7 @@ use crate::output::note;
 /// The next step after a restore.
 pub(super) const HINT: &str = "\
 The restored platform serves its logical clusters, but leaves hosts, Seeds and all other clusters unchanged. If it \
-replaces the original, start it and run `allot take-over`.";
+replaces the original, run `allot take-over` once it has started.";
 
 pub(crate) async fn run(target: &Target) -> Outcome {
     let platform = connection::discover_strictly(target).await?.connect().await?;

@@ -7,7 +7,7 @@ use allotment_api::names::{CLUSTER_UID, PLANES_NAMESPACE};
 use allotment_api::nodes::NodePool;
 use allotment_api::reasons::ConditionType;
 use allotment_api::requests::Cluster;
-use allotment_controllers::MOVED_FROM;
+use allotment_controllers::cluster_id;
 use allotment_core::conditions;
 use allotment_views::control_plane::condition;
 use allotment_views::tree::key;
@@ -43,8 +43,7 @@ pub(super) fn attach(
 ) {
     let Some(roots) = tree.as_array_mut() else { return };
     // The control plane of a moved Cluster is labelled with the Cluster's first UID.
-    let id = |cluster: &Cluster| cluster.annotations().get(MOVED_FROM).cloned().or_else(|| cluster.uid());
-    let names: BTreeMap<_, _> = clusters.iter().filter_map(|cluster| Some((id(cluster)?, key(cluster)))).collect();
+    let names: BTreeMap<_, _> = clusters.iter().map(|cluster| (cluster_id(cluster), key(cluster))).collect();
     let shown = roots.iter().enumerate().filter(|(_, root)| root["kind"] == "Cluster" && root["there"] != false);
     let positions: BTreeMap<_, _> =
         shown.filter_map(|(index, root)| Some((root["name"].as_str()?.to_owned(), index))).collect();
