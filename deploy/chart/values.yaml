@@ -42,6 +42,20 @@ encryption:
   secretName: ""
   key: keys
 
+# Backups of the whole platform, which are encrypted if the store is.
+backup:
+  # A CronJob's schedule, such as "30 2 * * *". Empty disables the backups.
+  schedule: ""
+  # A PersistentVolumeClaim in allot-system for the files. Its storage must outlive this cluster.
+  claimName: ""
+  # The number of files to keep. An old one is deleted only after a new one has been verified.
+  keep: 7
+  # The age of the last backup at which AllotmentBackupStale fires.
+  maxAge: 26h
+  resources:
+    requests: {cpu: 100m, memory: 64Mi}
+    limits: {memory: 512Mi}
+
 # The Service in front of the logical clusters.
 clusters:
   # The URL in issued kubeconfigs. The default works only inside the cluster. Proxies must pass TLS through.

@@ -2,7 +2,7 @@
 {{- $onEtcd := eq .Values.storage.type "etcd" }}
 {{- $etcd := .Values.storage.etcd }}
 {{- $etcdTLS := and $onEtcd $etcd.tls.secretName }}
-{{- /* A backup copies the store to /tmp. A Pod cannot have two mounts there. */}}
+{{- /* A restore copies its file to /tmp. A Pod cannot have two mounts there. */}}
 {{- $hasTmp := false }}
 {{- range .Values.extraVolumeMounts }}
 {{- $hasTmp = or $hasTmp (eq (clean .mountPath) "/tmp") }}

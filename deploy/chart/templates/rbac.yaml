@@ -171,3 +171,20 @@ subjects:
   name: allot-controllers
   namespace: {{ $.Release.Namespace }}
 {{- end }}
+---
+# Backups and snapshot files come from the platform's own listener, which verifies client certificates with this CA.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: allot-controllers
+  namespace: kube-system
+  labels:
+    {{- include "allotment.labels" . | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: extension-apiserver-authentication-reader
+subjects:
+- kind: ServiceAccount
+  name: allot-controllers
+  namespace: {{ .Release.Namespace }}

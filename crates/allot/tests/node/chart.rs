@@ -100,7 +100,7 @@ fn uninstall_keeps_objects_and_admits_only_an_administrators_cleanup() {
 #[test]
 #[ignore = "needs a kubelet"]
 fn allot_in_a_pod_uses_its_service_account() {
-    let Some(system) = Kubectl::node("allot-system") else { return };
+    let Some(_) = Kubectl::node("allot-system") else { return };
     let team = Team::grant("in-pod");
     team.platform.run("create serviceaccount refresh");
     team.platform.run("create rolebinding refresh --clusterrole=admin --serviceaccount=in-pod:refresh");
@@ -109,10 +109,33 @@ fn allot_in_a_pod_uses_its_service_account() {
     team.platform.run(&format!("run refresh --image={IMAGE} --restart=OnFailure {account} -- {command}"));
     team.platform.wait_for("get pod refresh -o jsonpath={.status.phase}", "Succeeded");
     team.platform.run("get clustersnapshot golden");
+}
 
-    if !helm::is_on_etcd() {
-        system.run("exec deployment/allot-controllers -- allot backup /tmp/platform.backup --data-dir /data/clusters");
-    }
+#[test]
+#[ignore = "needs a kubelet"]
+fn scheduled_backups_keep_the_newest() {
+    let Some(system) = Kubectl::node("allot-system") else { return };
+    let claim = serde_json::json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups"},
+        "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}});
+    system.try_run("create -f -", &claim.to_string()).expect("a claim");
+    helm::install(&[
+        "--set=backup.schedule=@yearly,backup.claimName=backups,backup.keep=1,backup.resources.requests.cpu=0",
+    ]);
+
+    let [first, second] = ["first", "second"].map(|job| {
+        system.run(&format!("create job {job} --from=cronjob/allot-backup"));
+        system.wait_for(&format!("get job {job} -o jsonpath={{.status.succeeded}}"), "1");
+        system.run(&format!("logs --selector=job-name={job}"))
+    });
+    assert!(
+        first.contains("Wrote /backups/platform-") && !first.contains("Deleted") && !first.contains("warning"),
+        "{first}"
+    );
+    assert!(second.contains("Deleted /backups/platform-"), "{second}");
+    assert_ne!(system.run("get configmap allot-backup -o jsonpath={.data.lastSuccess}"), "");
+
+    system.run("delete jobs first second --cascade=foreground");
+    helm::install(&[]);
 }
 
 #[test]

@@ -21,7 +21,14 @@ const CONSOLE: &str = "console.enabled=true,console.url=https://allot.example:84
 #[ignore = "needs Helm"]
 fn chart_passes_lint_and_names_this_version() {
     embedded_only!("it needs no API server");
-    for values in ["", ON_ETCD, CONSOLE, "inClusterHost=true", "enabled=true,uninstallHooks=false"] {
+    for values in [
+        "",
+        ON_ETCD,
+        CONSOLE,
+        "inClusterHost=true",
+        "backup.schedule=@daily,backup.claimName=a",
+        "enabled=true,uninstallHooks=false",
+    ] {
         for result in helm(&["lint", "--strict"], values) {
             result.expect(values);
         }
@@ -190,6 +197,7 @@ fn invalid_values_are_rejected() {
         ("host.domain=a.example", "no effect without inClusterHost"),
         ("console.enabled=true", "console.url: set"),
         (&format!("{CONSOLE},console.oidc.clientID="), "console.oidc.clientID: set"),
+        ("backup.schedule=@daily", "backup.claimName: name"),
         ("replicas=2", "only one replica can use a volume"),
         ("storage.type=etcd", "needs at least one client URL"),
         ("storage.etcd.servers={https://a}", "has no effect on a volume"),
