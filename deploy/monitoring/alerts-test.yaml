@@ -187,7 +187,7 @@ tests:
       - {series: 'allot_team_quota{job="allotment", team="a", resource="cpu"}', values: 10x60}
       - {series: 'allot_team_usage{job="allotment", team="a", resource="pods"}', values: 1x60}
       - {series: 'allot_team_quota{job="allotment", team="a", resource="pods"}', values: 0x60}
-      - {series: 'apiserver_share_used{job="allotment", resource="etcd_stored_bytes"}', values: 70x19 85x40}
+      - {series: 'apiserver_share_used{job="allotment", resource="etcd_stored_bytes"}', values: 45x19 55x40}
       - {series: 'apiserver_share_limit{job="allotment", resource="etcd_stored_bytes"}', values: 100x60}
     promql_expr_test:
       - eval_time: 30m
@@ -204,6 +204,7 @@ tests:
     input_series:
       - {series: 'allot_controllers_leads{job="allotment"}', values: 1x60}
       - {series: 'allot_snapshot_deadline_timestamp_seconds{job="allotment"}', values: 0x9 1200x50}
+      - {series: 'allot_backup_deadline_timestamp_seconds{job="allotment"}', values: 0x9 1200x50}
       - {series: 'allot_lost_snapshots{job="allotment"}', values: 0x19 1x40}
     promql_expr_test:
       - eval_time: 22m
@@ -212,5 +213,6 @@ tests:
       - eval_time: 30m
         expr: count by (alertname) (ALERTS{alertstate="firing"})
         exp_samples:
+          - {labels: '{alertname="AllotmentBackupStale"}', value: 1}
           - {labels: '{alertname="AllotmentSnapshotStale"}', value: 1}
           - {labels: '{alertname="AllotmentSnapshotLost"}', value: 1}

@@ -137,6 +137,13 @@ groups:
         annotations:
           summary: Team {{ $labels.team }} uses at least 90% of its quota of {{ $labels.resource }}.
           runbook_url: https://github.com/allotment/allotment/blob/main/docs/operations/on-call.md#allotmentteamquotafull
+      - alert: AllotmentBackupStale
+        expr: time() > max(allot_backup_deadline_timestamp_seconds{job="allotment"} > 0)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The last backup of the platform is older than its maximum age.
+          runbook_url: https://github.com/allotment/allotment/blob/main/docs/operations/on-call.md#allotmentbackupstale
       - alert: AllotmentSnapshotStale
         expr: time() > min(allot_snapshot_deadline_timestamp_seconds{job="allotment"} > 0)
         for: 5m
@@ -154,9 +161,9 @@ groups:
       - alert: AllotmentEtcdFilling
         expr: |
           max(apiserver_share_used{job="allotment", resource="etcd_stored_bytes"}
-            / apiserver_share_limit{job="allotment", resource="etcd_stored_bytes"}) > 0.8
+            / apiserver_share_limit{job="allotment", resource="etcd_stored_bytes"}) > 0.5
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: The clusters use more than 80% of the space that they can get in etcd.
+          summary: Objects fill more than half of etcd's quota. Large teams cannot add data from 60% on.
           runbook_url: https://github.com/allotment/allotment/blob/main/docs/operations/on-call.md#allotmentetcdfilling

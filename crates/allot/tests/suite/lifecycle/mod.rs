@@ -1,5 +1,6 @@
 //! Clusters that upgrade, sleep, move and come back from a deletion.
 
+mod alerts;
 mod copies;
 mod damaged_state;
 mod deleted_claims;
