@@ -171,7 +171,7 @@ fn kubelet_jobs(tests: &[Test]) -> Result<Vec<Job>> {
     };
     let long = select(|test| test.part().is_some() || does_more(test));
     let workers = select(Test::needs_empty_sandbox);
-    let chart = select(|test| test.id().contains(" chart::"));
+    let chart = select(|test| [" chart::", " recovery::"].iter().any(|module| test.id().contains(module)));
     ensure!(!chart.is_empty(), "the node has no tests of the chart");
 
     let mut jobs = node_jobs(&long, Sharing::Module, None)?;

@@ -72,12 +72,17 @@ pub(crate) fn start_etcd(system: &Kubectl) {
 
 /// Returns the keys and values under the release's prefix in etcd.
 pub(crate) fn etcd_contents() -> String {
+    etcdctl("get")
+}
+
+/// Runs a command of etcdctl on the release's prefix.
+pub(crate) fn etcdctl(verb: &str) -> String {
     let mut command = Command::new(go_program("etcdctl"));
-    command.args(["--endpoints", ETCD_URL, "get", "--prefix", "/chart"]).arg(format!("--cacert={PKI}/etcd/ca.crt"));
+    command.args(["--endpoints", ETCD_URL, verb, "--prefix", "/chart"]).arg(format!("--cacert={PKI}/etcd/ca.crt"));
     command.args(
         [("cert", "crt"), ("key", "key")].map(|(flag, end)| format!("--{flag}={PKI}/apiserver-etcd-client.{end}")),
     );
-    output(&mut command, "").expect("etcdctl reads the keys")
+    output(&mut command, "").expect("etcdctl succeeds")
 }
 
 fn major() -> String {

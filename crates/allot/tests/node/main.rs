@@ -11,6 +11,7 @@ mod harness;
 mod helm;
 mod platform;
 mod providers;
+mod recovery;
 mod releases;
 mod seeds;
 mod transfer;

@@ -21,7 +21,8 @@ use tempfile::TempDir;
 
 use crate::harness::{ALLOT, Kubectl, ROOT, import_image};
 use crate::helm;
-use platform::{BUSYBOX, COPIES, HOST_KUBECONFIG, PlatformWithHost, import_images, node_assets};
+pub(crate) use platform::import_images;
+use platform::{BUSYBOX, COPIES, HOST_KUBECONFIG, PlatformWithHost, node_assets};
 use workloads::{DATABASE, WEB, apply, reach_web, roll_out};
 
 /// Prints why the cluster `dev` sleeps.

@@ -1,11 +1,11 @@
-//! Kubeconfigs outlast a change of the public address of `allot controllers`.
+//! Kubeconfigs outlast a change of the platform's public address.
 
 use k8s_openapi::api::core::v1::Namespace;
 use kube::Api;
 use kube::config::Kubeconfig;
 
 use crate::access::setup_access;
-use crate::harness::{Server, TestEnv, client, client_from, eventually, external_only};
+use crate::harness::{Server, TestEnv, client, client_from, eventually, external_only, kube_apiserver_in_soak};
 
 #[tokio::test]
 #[ignore = "needs kube-apiserver"]
@@ -29,4 +29,17 @@ async fn kubeconfig_works_after_two_changes_of_the_address() {
         let namespaces = Api::<Namespace>::all(client_from(&kubeconfig).await);
         eventually(async || namespaces.get("default").await).await;
     }
+}
+
+#[tokio::test]
+async fn kubeconfig_works_after_the_platform_gets_a_public_address() {
+    kube_apiserver_in_soak!();
+    let env = TestEnv::new();
+    let server = Server::start(&env).await;
+    let (_, issued) = setup_access(&client(&env.kubeconfig()).await, "team").await;
+    server.interrupt().await;
+
+    let _server = Server::start_with(&env, &["--url=https://public.example"]).await;
+    let namespaces = Api::<Namespace>::all(client_from(&issued).await);
+    eventually(async || namespaces.get("default").await).await;
 }

@@ -5,6 +5,7 @@ mod running_pod;
 mod suspension;
 pub(crate) mod takeover;
 mod volumes;
+mod whole_platform;
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
@@ -140,7 +141,7 @@ async fn encrypts_an_existing_directory_and_rotates_the_key() {
 
 #[tokio::test]
 async fn restore_lists_and_invalidates_returning_access() {
-    embedded_only!("only `allot up` serves backups");
+    embedded_only!("the invalidation of shared kubeconfigs needs the embedded API server");
     let env = TestEnv::new();
     let server = Server::start(&env).await;
     let workload = Workload::create(&env).await;
@@ -201,7 +202,7 @@ async fn backup_is_not_held_in_memory() {
     use std::io::Read as _;
 
     const MEBIBYTES: u64 = 48;
-    embedded_only!("only `allot up` serves backups");
+    embedded_only!("both modes use the same command");
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     // The command writes to stdout last, and waits there because the backup does not fit in the pipe.
@@ -294,7 +295,7 @@ async fn damaged_last_write_is_reported_and_kept() {
 
 #[tokio::test]
 async fn restore_keeps_the_listen_address_and_a_host_name() {
-    embedded_only!("only `allot up` serves backups");
+    embedded_only!("it starts `allot up` itself");
     let env = TestEnv::new();
     let [port] = ports::unused().expect("a port");
     let (address, url) = (format!("127.0.0.1:{port}"), format!("https://localhost:{port}"));
@@ -313,7 +314,7 @@ async fn restore_keeps_the_listen_address_and_a_host_name() {
 
 #[tokio::test]
 async fn only_a_platform_administrator_gets_a_backup() {
-    embedded_only!("only `allot up` serves backups");
+    embedded_only!("a restore on a new API server checks this in external mode");
     let env = TestEnv::new();
     let _server = Server::start(&env).await;
     let workload = Workload::create(&env).await;

@@ -139,7 +139,7 @@ pub(super) fn node_assets() -> PathBuf {
 }
 
 /// Imports the node's own programs under the names of the default images.
-pub(super) fn import_images() {
+pub(crate) fn import_images() {
     static IMPORTED: Once = Once::new();
     IMPORTED.call_once(|| {
         let assets = node_assets();

@@ -8,7 +8,6 @@ use crate::harness::{Server, TestEnv};
 pub(crate) async fn check_store_operations(env: &TestEnv, server: Server) {
     let start = async |flags: &str| Server::start_with(env, &flags.split(' ').collect::<Vec<_>>()).await;
     let workload = Workload::create(env).await;
-    check(env, "backup served", 1, "for `allot controllers`, pass --data-dir");
     server.interrupt().await;
     assert!(reveals_secrets(&env.data()));
 
@@ -18,7 +17,7 @@ pub(crate) async fn check_store_operations(env: &TestEnv, server: Server) {
     let server = start(&key).await;
     workload.verify().await;
     check(env, "backup live --data-dir data", 14, "pass the file that contains");
-    check(env, &format!("backup live --data-dir data {key}"), 0, "It is encrypted");
+    check(env, &format!("backup live --data-dir data {key}"), 0, "lacks the objects of the API server");
     server.interrupt().await;
     assert!(!reveals_secrets(&env.data()));
     check(env, "controllers --listen 127.0.0.1:0 --data-dir data", 14, "pass the file that contains");

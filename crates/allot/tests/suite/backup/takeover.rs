@@ -25,17 +25,17 @@ use crate::harness::{
     kube_apiserver_in_soak, wait_for,
 };
 
-const RESTORED: Option<&str> = Some("was restored from a backup");
+pub(super) const RESTORED: Option<&str> = Some("was restored from a backup");
 const REPLACED: Option<&str> = Some("another instance of this platform holds");
-const HOLDS: Option<&str> = None;
+pub(super) const HOLDS: Option<&str> = None;
 
-struct Target {
-    client: Client,
+pub(super) struct Target {
+    pub(super) client: Client,
     _running: (SimulatedNode, Server, TestEnv),
 }
 
 impl Target {
-    async fn add_to(env: &TestEnv) -> Self {
+    pub(super) async fn add_to(env: &TestEnv) -> Self {
         let outside = TestEnv::new();
         let mut up = allot(&outside);
         up.args(["up", "--kubeconfig"]).arg(outside.kubeconfig());
@@ -118,7 +118,7 @@ impl Target {
 }
 
 /// Waits until the host, the imported cluster and the Seed are all ready, or all report `cause` and its fix.
-async fn wait_for_state(env: &TestEnv, cause: Option<&str>) {
+pub(super) async fn wait_for_state(env: &TestEnv, cause: Option<&str>) {
     let admin = client(&env.kubeconfig()).await;
     eventually(async || {
         let host = Api::<HostConfig>::all(admin.clone()).get("pool").await.expect("the host");
@@ -138,7 +138,7 @@ async fn wait_for_state(env: &TestEnv, cause: Option<&str>) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn drill_changes_nothing_until_it_takes_over() {
-    embedded_only!("a drill in external mode needs a copy of the API server");
+    embedded_only!("a restore on a new API server checks this in external mode");
     let (original, copy) = (TestEnv::new(), TestEnv::new());
     let server = Server::start(&original).await;
     let target = Target::add_to(&original).await;

@@ -29,7 +29,7 @@ async fn data_and_jobs_are_lost_only_on_request() {
     admin.cannot(Verb::Create, &snapshot, &[refusal, "withVolumes: false"]).await;
     jane.can("create snapshot golden --cluster dev --without-volumes", "Created");
 
-    // Only `allot up` serves backups.
+    // The substitute for kube-apiserver does not publish the CA of the administrator's certificate.
     if !is_external() {
         fixture.operate_until("backup -", 0, "volumes of:\n  cluster garden-shop/dev\n").await;
     }
