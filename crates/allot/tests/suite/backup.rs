@@ -1,6 +1,7 @@
 //! Encryption at rest, `allot backup`, `allot restore` and `allot store migrate`.
 
 pub(crate) mod external;
+mod rotation;
 mod running_pod;
 mod suspension;
 pub(crate) mod takeover;

@@ -5,6 +5,7 @@ use std::io::{self, BufReader, IsTerminal as _, Seek as _, Write as _};
 use std::path::Path;
 use std::time::Duration;
 
+use allotment_client::access::sign_in::login_info;
 use allotment_client::backups::{download, record_success};
 use allotment_client::calls::errors;
 use allotment_client::connection::{self, PlatformClient, Target};
@@ -16,7 +17,7 @@ use anyhow::{Context as _, anyhow, bail};
 
 use super::location;
 use super::missing_volumes::MissingVolumes;
-use super::rotation::Rotation;
+use super::rotation::{Rotation, Series};
 use crate::cli::Backup;
 use crate::output::note;
 
@@ -43,12 +44,14 @@ pub(crate) async fn run(target: &Target, arguments: Backup) -> Outcome {
     let keyring = encryption.keyring()?;
     let mut platform = None;
     let mut lacks_api_objects = false;
+    let mut ca = String::new();
     if is_direct {
         let keyring = keyring.clone();
         let mut source = location(data_dir, &etcd, &encryption, Side::Source).await?;
         let write = async {
             let data = source.read().await?;
             lacks_api_objects = data.identity.platform.is_some() && !data.has_api_objects;
+            ca = data.identity.identity.authority.certificate().to_pem();
             Ok(data.write_backup(keyring, &mut file).await.with_context(cannot_write)?)
         };
         let written: Outcome = write.await;
@@ -56,6 +59,7 @@ pub(crate) async fn run(target: &Target, arguments: Backup) -> Outcome {
         written?;
     } else {
         let platform = platform.insert(connection::discover_strictly(target).await?.connect().await?);
+        ca = login_info(platform).await?.server.ca.unwrap_or_default();
         let downloaded = tokio::time::timeout(DOWNLOAD_TIMEOUT, download(platform, &mut file)).await;
         downloaded.map_err(|_| anyhow!("the download did not finish within {} s", DOWNLOAD_TIMEOUT.as_secs()))??;
     }
@@ -64,6 +68,9 @@ pub(crate) async fn run(target: &Target, arguments: Backup) -> Outcome {
     let is_encrypted = verify_archive(BufReader::new(file)).context("the backup is incomplete")?;
     let missing = describe_missing_volumes(platform.as_ref(), file, keyring).await?;
     output.publish().with_context(cannot_write)?;
+    let series = Series::of(&ca);
+    let path = if rotation.is_some() { series.adopt(&path)? } else { path };
+
     let name = if is_stdout(&path) { "the backup".into() } else { path.to_string_lossy() };
     let size = size >> 10;
     note(&match is_encrypted {
@@ -76,7 +83,7 @@ pub(crate) async fn run(target: &Target, arguments: Backup) -> Outcome {
     }
 
     if let Some(rotation) = rotation {
-        rotation.delete_surplus(&path)?;
+        rotation.delete_surplus(&path, &series)?;
     }
     if let Some(platform) = &platform
         && let Err(error) = record_success(platform, keep.is_some()).await
