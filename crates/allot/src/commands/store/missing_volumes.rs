@@ -20,7 +20,9 @@ pub(super) struct MissingVolumes(BTreeSet<String>);
 impl MissingVolumes {
     pub(super) async fn of_platform(platform: &PlatformClient) -> Result<Self, ListError> {
         let mut missing = MissingVolumes::default();
-        listing::all(platform, None).await?.iter().for_each(|cluster| missing.add_cluster(cluster));
+        // Keeping only the names saves most of the command's memory on a large platform.
+        let clusters = listing::list_with::<Cluster, Cluster, _>(platform, None, |it| describe_cluster(&it), |_| {});
+        missing.0.extend(clusters.await?.into_iter().flatten());
         listing::all(platform, None).await?.iter().for_each(|snapshot| missing.add_snapshot(snapshot));
         Ok(missing)
     }
@@ -32,7 +34,7 @@ impl MissingVolumes {
         }
         let Some((plural, GROUP)) = entry.resource.as_str().split_once('.') else { return };
         match plural {
-            "clusters" => serde_json::from_slice(&entry.body()).iter().for_each(|it| self.add_cluster(it)),
+            "clusters" => self.0.extend(serde_json::from_slice(&entry.body()).iter().filter_map(describe_cluster)),
             "clustersnapshots" => serde_json::from_slice(&entry.body()).iter().for_each(|it| self.add_snapshot(it)),
             _ => {}
         }
@@ -45,21 +47,22 @@ impl MissingVolumes {
         Some(format!("The backup lacks the data in the volumes of:\n  {lines}\n{ADVICE}"))
     }
 
-    fn add_cluster(&mut self, cluster: &Cluster) {
-        if !HostUsage::of(cluster).is_some_and(|usage| usage.has_claims()) {
-            return;
-        }
-        self.0.insert(match cluster.spec.tenants.last() {
-            Some(tenant) if tenant.released => format!("deleted cluster {}/{}", tenant.namespace, tenant.name),
-            Some(tenant) => format!("cluster {}/{}", tenant.namespace, tenant.name),
-            None => format!("Cluster {}", ObjectKey::of(&cluster.metadata)),
-        });
-    }
-
     fn add_snapshot(&mut self, snapshot: &ClusterSnapshot) {
         let volumes = snapshot.usable_content().and_then(|content| content.volumes.as_ref());
         if volumes.is_some_and(|volumes| volumes.claims > 0) {
             self.0.insert(format!("snapshot {}", ObjectKey::of(&snapshot.metadata)));
         }
     }
+}
+
+/// Names a cluster that has volumes.
+fn describe_cluster(cluster: &Cluster) -> Option<String> {
+    if !HostUsage::of(cluster)?.has_claims() {
+        return None;
+    }
+    Some(match cluster.spec.tenants.last() {
+        Some(tenant) if tenant.released => format!("deleted cluster {}/{}", tenant.namespace, tenant.name),
+        Some(tenant) => format!("cluster {}/{}", tenant.namespace, tenant.name),
+        None => format!("Cluster {}", ObjectKey::of(&cluster.metadata)),
+    })
 }
