@@ -1,4 +1,4 @@
-//! The drill of docs/operations/backup-and-restore.md: a platform of the chart is lost, and returns from its backup.
+//! The drill of docs/operations/recover-on-kubernetes.md: a platform of the chart is lost, and returns from its backup.
 //!
 //! The test has one Kubernetes cluster. It erases all that the platform has stored there, so every object gets a new UID.
 //! The host's Pods stay, as on a separate host.
@@ -6,7 +6,7 @@
 use std::process::{Command, Stdio};
 
 use crate::database::{self, COUNT_ROWS, SEEDED_ROWS, WAIT_FOR_SEED};
-use crate::harness::{ALLOT, Kubectl, Process, allot, output};
+use crate::harness::{ALLOT, Kubectl, Process, allot, has_add_ons, output};
 use crate::helm;
 use crate::virtual_clusters::import_images;
 
@@ -36,8 +36,11 @@ fn erase_platform(system: &Kubectl) {
 }
 
 #[test]
-#[ignore = "soak(node): reinstalls the chart"]
+#[ignore = "soak(node): needs NODE_ADD_ONS=volumes"]
 fn lost_platform_returns_from_its_backup() {
+    if !has_add_ons("volumes") {
+        return;
+    }
     let Some(system) = Kubectl::node("allot-system") else { return };
     import_images();
     database::provide_image("import");

@@ -12,8 +12,8 @@ use allotment_testutil::polling::eventually_within;
 use allotment_testutil::rng::Rng;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;
-use k8s_openapi::api::core::v1::{ConfigMap, Node};
-use kube::api::{Patch, PatchParams, PostParams};
+use k8s_openapi::api::core::v1::{ConfigMap, Node, ServiceAccount};
+use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client};
 use serde_json::{Value, json};
 
@@ -204,6 +204,12 @@ async fn each_outage_raises_its_alert_and_a_rolling_restart_none() {
     prometheus.expect(&["AllotmentSyncStuck"], fail_sync).await;
     prometheus.expect(&["AllotmentHostFull"], patch_node(&host, json!({"spec": {"unschedulable": true}}))).await;
     let failure = json!({"status": {"conditions": [{"type": "Ready", "status": "False"}]}});
-    prometheus.expect(&["AllotmentHostFailed", "AllotmentClustersUnavailable"], patch_node(&host, failure)).await;
+    prometheus.expect(&["AllotmentHostFailed"], patch_node(&host, failure)).await;
+
+    let lock_out = async {
+        let accounts = Api::<ServiceAccount>::namespaced(host.client.clone(), "allot-host");
+        accounts.delete("syncer", &DeleteParams::default()).await.expect("a deletion");
+    };
+    prometheus.expect(&["AllotmentClustersUnavailable"], lock_out).await;
     prometheus.expect(&["AllotmentEtcdFilling"], fill_etcd(&fixture)).await;
 }
