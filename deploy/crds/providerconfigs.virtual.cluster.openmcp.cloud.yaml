@@ -111,6 +111,11 @@ spec:
                 description: Whether Pods can reach public IPv6 addresses. Defaults to true. `allot create host` sets false on a new host.
                 nullable: true
                 type: boolean
+              forcedAnnotations:
+                additionalProperties:
+                  type: string
+                description: The annotations of every published Ingress, such as one that requires a sign-in. With any, the host publishes no route, LoadBalancer or NodePort.
+                type: object
               host:
                 description: The host cluster. Set exactly one field.
                 properties:
@@ -164,6 +169,64 @@ spec:
                     - name
                     type: object
                 type: object
+              identities:
+                description: Identities with which the Pods of some teams sign in to a cloud. A Pod gets the first that matches.
+                items:
+                  description: A ServiceAccount of the host whose tokens Pods present to a cloud.
+                  properties:
+                    annotations:
+                      additionalProperties:
+                        type: string
+                      description: A Pod gets the identity if its own ServiceAccount has all of these annotations, with these values.
+                      type: object
+                    audience:
+                      description: The audience of the tokens. It cannot be one of the host's API server.
+                      maxLength: 512
+                      minLength: 1
+                      type: string
+                    configMap:
+                      description: A ConfigMap in the ServiceAccount's namespace, whose `data` appears as files beside the token.
+                      maxLength: 253
+                      minLength: 1
+                      nullable: true
+                      type: string
+                    namespace:
+                      description: The ServiceAccount's namespace.
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                    requestNamespaces:
+                      description: The namespaces of the ClusterRequests whose clusters can use the identity. At least one is required.
+                      items:
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                      maxItems: 64
+                      type: array
+                    serviceAccount:
+                      description: The ServiceAccount's name.
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    tokenPath:
+                      description: The token's file in each container. The identity takes the whole directory.
+                      maxLength: 512
+                      minLength: 1
+                      type: string
+                    variables:
+                      additionalProperties:
+                        type: string
+                      description: The environment variables of each container. Those that it sets itself stay.
+                      type: object
+                  required:
+                  - annotations
+                  - audience
+                  - namespace
+                  - serviceAccount
+                  - tokenPath
+                  type: object
+                maxItems: 64
+                type: array
               imagePullSecrets:
                 description: Secrets in the `allot-planes` namespace with which the host pulls the images of every Pod. Tenants cannot read them.
                 items:
@@ -332,6 +395,22 @@ spec:
                     description: If true, the host also serves other people, and its clusters have only the freedoms in `keep`. The platform sets it when another person gets access.
                     type: boolean
                 type: object
+              passedAnnotations:
+                description: The same for a Pod's annotations.
+                items:
+                  maxLength: 317
+                  minLength: 1
+                  type: string
+                maxItems: 64
+                type: array
+              passedLabels:
+                description: The keys of the labels that a Pod keeps on the host, where they can select it for the host's policies.
+                items:
+                  maxLength: 317
+                  minLength: 1
+                  type: string
+                maxItems: 64
+                type: array
               platformAddress:
                 description: '`IP:PORT` or `NAME:PORT` at which the host''s Pods reach the platform. By default, the platform chooses a port on its own address towards the host''s nodes.'
                 maxLength: 259
@@ -376,6 +455,103 @@ spec:
                 minLength: 1
                 nullable: true
                 type: string
+              sharedConfigMaps:
+                description: ConfigMaps of the host that appear in clusters.
+                items:
+                  description: A Secret or a ConfigMap of the host that appears in virtual clusters.
+                  properties:
+                    name:
+                      description: The object's name.
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    namespace:
+                      description: The object's namespace on the host.
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                    requestNamespaces:
+                      description: The namespaces of the ClusterRequests whose clusters get it. A Secret needs one. A ConfigMap defaults to all.
+                      items:
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                      maxItems: 64
+                      type: array
+                    targetNamespaces:
+                      description: The namespaces in which it appears in a cluster. Defaults to the one that it has on the host.
+                      items:
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                      maxItems: 16
+                      type: array
+                  required:
+                  - name
+                  - namespace
+                  type: object
+                maxItems: 64
+                type: array
+              sharedRanges:
+                description: Addresses that the Pods of some teams can reach, in addition to `egress`.
+                items:
+                  description: Addresses outside the host that the Pods of some teams can reach.
+                  properties:
+                    cidr:
+                      description: The addresses, such as 10.1.0.0/24.
+                      maxLength: 64
+                      minLength: 1
+                      type: string
+                    requestNamespaces:
+                      description: The namespaces of the ClusterRequests whose clusters reach them. At least one is required.
+                      items:
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                      maxItems: 64
+                      type: array
+                  required:
+                  - cidr
+                  type: object
+                maxItems: 64
+                type: array
+              sharedSecrets:
+                description: Secrets of the host that appear in the clusters of some teams.
+                items:
+                  description: A Secret or a ConfigMap of the host that appears in virtual clusters.
+                  properties:
+                    name:
+                      description: The object's name.
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    namespace:
+                      description: The object's namespace on the host.
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                    requestNamespaces:
+                      description: The namespaces of the ClusterRequests whose clusters get it. A Secret needs one. A ConfigMap defaults to all.
+                      items:
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                      maxItems: 64
+                      type: array
+                    targetNamespaces:
+                      description: The namespaces in which it appears in a cluster. Defaults to the one that it has on the host.
+                      items:
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                      maxItems: 16
+                      type: array
+                  required:
+                  - name
+                  - namespace
+                  type: object
+                maxItems: 64
+                type: array
               sharedServices:
                 description: Services of the host that appear in clusters.
                 items:

@@ -4,6 +4,7 @@
 
 mod features;
 mod inactive;
+mod offers;
 mod owner;
 
 use std::collections::BTreeMap;
@@ -20,6 +21,7 @@ use crate::crds::{crd, without_defaults};
 use crate::requests::{KubeconfigRef, ObjectRef};
 pub use features::Feature;
 pub use inactive::{InactiveObject, Need};
+pub use offers::{CloudIdentity, HostOffer, OfferList, SharedObject, SharedRange, SharedService};
 pub use owner::{Freedom, OwnerSettings};
 
 /// The API group of the provider's ProviderConfigs.
@@ -36,6 +38,8 @@ pub const ID_PREFIX: &str = "v-";
 pub const NETWORK_POLICIES: &str = "virtual.allotment.dev/network-policies";
 /// Label on the Service and the EndpointSlice that stand for a [`SharedService`] in a virtual cluster.
 pub const SHARED_SERVICE: &str = "virtual.allotment.dev/shared-service";
+/// Label on the Secret or the ConfigMap that stands for a [`SharedObject`]: a digest of its namespace and name.
+pub const SHARED_OBJECT: &str = "virtual.allotment.dev/shared-object";
 
 /// Annotation on an owner's host: `true` accepts that the next withdrawal of freedoms stops Pods. The platform removes
 /// it once the host serves tenants.
@@ -46,6 +50,8 @@ pub const HAS_VOLUMES: &str = "virtual.allotment.dev/has-volumes";
 pub const URLS: &str = "virtual.allotment.dev/urls";
 /// Annotation on a virtual Cluster: a JSON list of the [`InactiveObject`]s that a change of the host could publish.
 pub const INACTIVE: &str = "virtual.allotment.dev/inactive";
+/// Annotation on a virtual Cluster: a line for each of the host's offers that it gets.
+pub const OFFERS: &str = "virtual.allotment.dev/offers";
 /// Annotation on each object that the syncer writes to a host: the UID of its Cluster.
 pub const CLUSTER_UID: &str = "virtual.allotment.dev/cluster-uid";
 /// Annotation on a copy on a host: `KIND/NAMESPACE/NAME` of the object in the virtual cluster.
@@ -131,6 +137,30 @@ pub struct HostConfigSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     pub shared_services: Vec<SharedService>,
+    /// Addresses that the Pods of some teams can reach, in addition to `egress`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub shared_ranges: Vec<SharedRange>,
+    /// Secrets of the host that appear in the clusters of some teams.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub shared_secrets: Vec<SharedObject>,
+    /// ConfigMaps of the host that appear in clusters.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub shared_config_maps: Vec<SharedObject>,
+    /// Identities with which the Pods of some teams sign in to a cloud. A Pod gets the first that matches.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub identities: Vec<CloudIdentity>,
+    /// The keys of the labels that a Pod keeps on the host, where they can select it for the host's policies.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(min = 1, max = 317)))]
+    pub passed_labels: Vec<String>,
+    /// The same for a Pod's annotations.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(min = 1, max = 317)))]
+    pub passed_annotations: Vec<String>,
     /// The Pod Security level.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_security: Option<PodSecurityLevel>,
@@ -157,6 +187,10 @@ pub struct HostConfigSpec {
     /// Each value is a regular expression that must match the whole annotation. An empty one removes a default.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub allowed_annotations: BTreeMap<String, String>,
+    /// The annotations of every published Ingress, such as one that requires a sign-in. With any, the host publishes no
+    /// route, LoadBalancer or NodePort.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub forced_annotations: BTreeMap<String, String>,
     /// CIDRs that Pods can reach, in addition to their own cluster, the platform and public addresses.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(min = 1, max = 64)))]
@@ -228,7 +262,7 @@ impl HostConfigSpec {
     pub fn has_quota(&self, entry: &str) -> bool {
         match self.quota.get(entry) {
             Some(amount) => amount.to_string().contains(|c| matches!(c, '1'..='9')),
-            None => self.owner.is_some(),
+            None => self.owner.is_some() && !self.is_protected(),
         }
     }
 }
@@ -267,22 +301,6 @@ pub enum ResourcePolicy {
     Fixed,
     /// A container can use more than its requests.
     Burstable,
-}
-
-/// A Service of the host that appears in virtual clusters.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct SharedService {
-    /// The Service's namespace.
-    #[schemars(length(min = 1, max = 63))]
-    pub namespace: String,
-    /// The Service's name.
-    #[schemars(length(min = 1, max = 63))]
-    pub name: String,
-    /// The namespaces of the ClusterRequests whose clusters get the Service. Defaults to all.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 64), inner(length(min = 1, max = 63)))]
-    pub request_namespaces: Vec<String>,
 }
 
 /// The publication of Ingresses, HTTPRoutes and GRPCRoutes.

@@ -175,11 +175,11 @@ pub const ACCESS_SECRET: &str = "cluster.openmcp.cloud/access-secret";
 pub const ENDPOINT: &str = "cluster.openmcp.cloud/endpoint";
 /// Annotation on the Secret of a GitOps tool: a JSON object with the labels that it has got for its AccessRequest.
 pub const SECRET_LABELS: &str = "cluster.openmcp.cloud/labels";
-/// Label on the Secret of a GitOps tool: the team that has the cluster.
+/// Label on the Secret of a GitOps tool, and on a host: the team that has the cluster.
 pub const TEAM_LABEL: &str = "allotment.dev/team";
-/// Label on the Secret of a GitOps tool: the name of the ClusterRequest, by which users know the cluster.
+/// Label on the Secret of a GitOps tool, and on a host: the name of the ClusterRequest, by which users know the cluster.
 pub const CLUSTER_LABEL: &str = "allotment.dev/cluster";
-/// Label on the Secret of a GitOps tool: the namespace of the ClusterRequest or Cluster.
+/// Label on the Secret of a GitOps tool, and on a host: the namespace of the ClusterRequest or Cluster.
 pub const NAMESPACE_LABEL: &str = "allotment.dev/namespace";
 /// Annotation on an OIDC AccessRequest's Secret: space-separated scopes to request in addition to `openid`.
 pub const OIDC_SCOPES: &str = "cluster.openmcp.cloud/oidc-scopes";

@@ -68,6 +68,7 @@ impl Feature {
     pub fn is_offered(self, host: &HostConfig) -> bool {
         let is_enabled = match (self, &host.spec.ingress) {
             (Feature::Ingress, ingress) => ingress.as_ref().is_some_and(|it| !it.classes.is_empty()),
+            (Feature::Routes, _) if host.spec.is_protected() => false,
             (Feature::Routes, ingress) => ingress.as_ref().is_some_and(|it| !it.gateways.is_empty()),
             (Feature::LoadBalancers, _) => host.spec.has_quota("services.loadbalancers"),
             (Feature::NodePorts, _) => host.spec.has_quota("services.nodeports"),

@@ -19,7 +19,7 @@ string_enums! {
         Dns,
         /// The host did not lower the resource limits of a probe Pod.
         LimitsKept,
-        /// Every Service in `spec.sharedServices` exists, and has a cluster IP and a selector.
+        /// Every Service in `spec.sharedServices` exists, and has an external name, or a cluster IP and a selector.
         SharedServices,
         /// Claims of virtual clusters have a StorageClass.
         Volumes,
@@ -43,6 +43,8 @@ string_enums! {
         GrpcRoutes,
         /// A visit can wake the host's clusters. Only a host with `spec.ingress` has the condition.
         Visits,
+        /// The platform can read every shared Secret and ConfigMap and use every identity, and each named team exists.
+        Offers,
     }
 
     /// Values of the label `virtual.allotment.dev/network-policies` on the namespace `kube-system` of a virtual cluster.

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 
 use allotment_api::names::{CLUSTER_LABEL, GROUP, NAMESPACE_LABEL, TEAM_LABEL};
 use allotment_api::requests::AccessRequest;
-use allotment_api::tenancy::names::PROJECT_LABEL;
 use allotment_machinery::names::label_value;
 
 use super::holders::namespaces_of;
@@ -30,7 +29,7 @@ pub(super) fn desired(index: &RequestIndex, request: &AccessRequest) -> BTreeMap
 
     // The request is usually in the tool's namespace, which says nothing about the cluster.
     let namespace = namespaces_of(request).last();
-    let team = namespace.and_then(|namespace| owning_team(index, namespace));
+    let team = namespace.and_then(|namespace| index.owning_team(namespace));
     let cluster = request.spec.request_ref.as_ref().map(|reference| reference.name.as_str());
     for (key, value) in [(NAMESPACE_LABEL, namespace), (TEAM_LABEL, team), (CLUSTER_LABEL, cluster)] {
         // A name can be longer than a label's value.
@@ -48,11 +47,4 @@ fn is_reserved(key: &str, value: &str) -> bool {
     let Some((domain, _)) = key.split_once('/') else { return false };
     let mut subdomains = RESERVED_DOMAINS.iter().filter_map(|reserved| domain.strip_suffix(*reserved));
     subdomains.any(|subdomain| subdomain.is_empty() || subdomain.ends_with('.'))
-}
-
-/// Returns the team of a namespace. A Project can name any namespace, so the namespace must name the Project too.
-fn owning_team<'a>(index: &'a RequestIndex, namespace: &str) -> Option<&'a str> {
-    let team = index.team_in(namespace).filter(|team| team.is_admitted)?;
-    let name = index.namespaces.get(namespace)?.get(PROJECT_LABEL)?;
-    (team.project.metadata.name.as_ref() == Some(name)).then_some(name.as_str())
 }

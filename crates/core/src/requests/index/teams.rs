@@ -7,7 +7,7 @@ use allotment_api::hosts::FINALIZER as VIRTUAL_FINALIZER;
 use allotment_api::names::SYSTEM_NAMESPACE;
 use allotment_api::requests::{AccessRequest, AccessSubject, Cluster, UserBlockSpec};
 use allotment_api::restored::created_at;
-use allotment_api::tenancy::names::team_of_invited;
+use allotment_api::tenancy::names::{PROJECT_LABEL, team_of_invited};
 use allotment_api::tenancy::{Project, Quota};
 use k8s_openapi::jiff::Timestamp;
 
@@ -144,6 +144,13 @@ impl RequestIndex {
     pub fn team_in(&self, namespace: &str) -> Option<&TeamEntry> {
         let (claimed, _, name) = self.teams.by_namespace.range((namespace.to_owned(), None, String::new())..).next()?;
         self.team(name).filter(|_| claimed == namespace)
+    }
+
+    /// Returns the name of a namespace's team. A Project can name any namespace, so the namespace must name it too.
+    pub fn owning_team(&self, namespace: &str) -> Option<&str> {
+        let team = self.team_in(namespace).filter(|team| team.is_admitted)?;
+        let name = self.namespaces.get(namespace)?.get(PROJECT_LABEL)?;
+        (team.project.metadata.name.as_ref() == Some(name)).then_some(name.as_str())
     }
 
     pub fn teams(&self) -> impl Iterator<Item = &TeamEntry> {
