@@ -13,6 +13,8 @@ use http::{Method, Request};
 use kube::{Client, Error, Result};
 use tokio::sync::Semaphore;
 
+use crate::translate::identity::LIFETIME_SECS;
+
 pub(crate) const FIELD_MANAGER: &str = "allot-syncer";
 const METADATA_LIST: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
 
@@ -98,6 +100,17 @@ impl Api {
         options.set("gracePeriodSeconds", grace_seconds.map_or(Value::Null, Value::from));
         optional(self.send(Method::DELETE, &kind.path(object.namespace(), object.name()), Some(options)).await)
             .map(drop)
+    }
+
+    /// Requests a token for a cloud identity. Without an audience, the response names those of the API server.
+    pub(crate) async fn request_token(&self, namespace: &str, account: &str, audience: Option<&str>) -> Result<Object> {
+        let audiences: Vec<Value> = audience.into_iter().map(Value::from).collect();
+        let request = json!({
+            "apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest",
+            "spec": {"audiences": audiences, "expirationSeconds": LIFETIME_SECS},
+        });
+        let path = format!("{}/token", Kind::ServiceAccount.path(namespace, account));
+        self.send(Method::POST, &path, Some(request)).await
     }
 
     async fn write(&self, method: Method, path: &str, kind: Kind, mut object: Value) -> Result<Object> {

@@ -152,6 +152,7 @@ impl Connection {
             nameservers: nameservers.iter().filter_map(|address| address.parse().ok()).collect(),
             pod_setup: Default::default(),
             shared_services: Vec::new(),
+            offers: Default::default(),
             registry_port: None,
             controllers: Vec::new(),
         }

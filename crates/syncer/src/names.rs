@@ -31,6 +31,8 @@ pub(crate) const SOURCE_UID: &str = "virtual.allotment.dev/source-uid";
 pub(crate) const DIGEST: &str = "virtual.allotment.dev/digest";
 /// Annotation: the keys of the source's annotations that the copy has too, separated by spaces.
 pub(crate) const PASSED_ANNOTATIONS: &str = "virtual.allotment.dev/passed-annotations";
+/// Annotation: the same for the source's labels.
+pub(crate) const PASSED_LABELS: &str = "virtual.allotment.dev/passed-labels";
 /// The domain of the labels and annotations that stand for a tenant's. No controller on the host obeys them.
 const TENANT_DOMAIN: &str = "tenant.allotment.dev/";
 

@@ -1,5 +1,6 @@
 //! Validates a host's ProviderConfig, and applies its defaults.
 
+mod offers;
 mod owner;
 pub(crate) mod traffic;
 
@@ -9,7 +10,8 @@ use std::time::Duration;
 
 use allotment_api::catalog::Amount;
 use allotment_api::hosts::{
-    Freedom, HostConfigSpec, IngressSettings, OwnerSettings, PodSecurityLevel, ResourcePolicy, SharedService,
+    Freedom, HostConfigSpec, IngressSettings, OwnerSettings, PodSecurityLevel, ResourcePolicy, SharedRange,
+    SharedService,
 };
 use allotment_api::names::PLANES_NAMESPACE;
 use allotment_api::nodes::Mount;
@@ -26,6 +28,7 @@ use allotment_machinery::quantity::Quantity;
 use ipnet::IpNet;
 pub(crate) use traffic::AllowedAnnotations;
 
+pub(crate) use offers::is_platform_key;
 pub(crate) use owner::{Audience, is_measured};
 
 /// The number of small CoreDNS Pods that the quotas of teams and clusters ignore: one that is terminating, and its replacement.
@@ -37,6 +40,8 @@ const DEFAULT_DRAIN_DELAY: Duration = Duration::from_secs(3600);
 
 /// The resources of a container that the default quota limits.
 pub(crate) const BASIC_RESOURCES: [&str; 3] = ["cpu", "memory", "ephemeral-storage"];
+/// The entries of the quota that let a Service take traffic from outside the host.
+pub(crate) const PORT_QUOTAS: [&str; 2] = ["services.loadbalancers", "services.nodeports"];
 const QUOTA: &[(&str, &str)] = &[
     ("pods", "50"),
     ("requests.cpu", "8"),
@@ -76,6 +81,10 @@ pub(crate) struct Settings {
     pub(crate) image_pull_secrets: Vec<String>,
     pub(crate) preloaded_images: Vec<String>,
     pub(crate) shared_services: Vec<SharedService>,
+    pub(crate) shared_ranges: Vec<SharedRange>,
+    pub(crate) passed_labels: Vec<String>,
+    pub(crate) passed_annotations: Vec<String>,
+    pub(crate) forced_annotations: BTreeMap<String, String>,
     pub(crate) pod_security: &'static str,
     pub(crate) node_selector: Map,
     pub(crate) tolerations: Vec<Value>,
@@ -118,6 +127,10 @@ impl Settings {
             image_pull_secrets: spec.image_pull_secrets.clone(),
             preloaded_images: spec.preloaded_images.clone(),
             shared_services: spec.shared_services.clone(),
+            shared_ranges: spec.shared_ranges.clone(),
+            passed_labels: spec.passed_labels.clone(),
+            passed_annotations: spec.passed_annotations.clone(),
+            forced_annotations: spec.forced_annotations.clone(),
             pod_security: match spec.pod_security {
                 Some(PodSecurityLevel::Restricted) => "restricted",
                 _ => "baseline",
@@ -146,6 +159,7 @@ impl Settings {
             requested_mounts: Some(Vec::new()),
         }
         .with_owner_defaults(spec)
+        .with_protection()
     }
 
     /// Returns the settings of a cluster that has its own quota. Admission enforces that, so the host's quota leaves room
@@ -285,14 +299,6 @@ pub fn validate_config(name: &str, spec: &HostConfigSpec) -> Vec<FieldError> {
         let problem = unless(is_valid, "must be the name of an image, or the start of a full name and *");
         check(root.child("preloadedImages").index(index), pattern, problem);
     }
-    for (index, service) in spec.shared_services.iter().enumerate() {
-        let path = root.child("sharedServices").index(index);
-        check(path.child("namespace"), &service.namespace, dns1123_label(&service.namespace));
-        check(path.child("name"), &service.name, dns1123_label(&service.name));
-        for (index, namespace) in service.request_namespaces.iter().enumerate() {
-            check(path.child("requestNamespaces").index(index), namespace, dns1123_label(namespace));
-        }
-    }
     let lists =
         [("quota", &spec.quota), ("defaultRequests", &spec.default_requests), ("defaultLimits", &spec.default_limits)];
     for (field, amounts) in lists {
@@ -326,6 +332,7 @@ pub fn validate_config(name: &str, spec: &HostConfigSpec) -> Vec<FieldError> {
         let is_valid = range.parse::<IpNet>().is_ok_and(|range| range == range.trunc());
         check(root.child("egress").index(index), range, unless(is_valid, "must be a CIDR, such as 10.1.0.0/16"));
     }
+    errors.extend(offers::validate(spec));
     errors.extend(traffic::validate(spec));
     let host = &spec.host;
     if [host.kubeconfig_ref.is_some(), host.cluster_ref.is_some(), host.in_cluster].iter().filter(|set| **set).count()

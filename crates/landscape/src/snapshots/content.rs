@@ -119,7 +119,12 @@ impl Filter {
 
     /// Changes an object for a copy. Returns `false` if the copy must not have it.
     fn edit(&self, entry: &Entry, object: &mut Value) -> bool {
-        match entry.resource.as_str() {
+        let resource = entry.resource.as_str();
+        if self.runs_pods && copy_rule(resource).is_some_and(|reset| !reset(object)) {
+            return false;
+        }
+
+        match resource {
             "secrets" => match object.text("type") {
                 TOKEN_SECRET => reset_token(object),
                 other => other != "bootstrap.kubernetes.io/token",
@@ -127,7 +132,6 @@ impl Filter {
             resource if resource.ends_with(RBAC) => {
                 object.entry("metadata.labels", ACCESS_REQUEST).is_none() && restrict_subjects(object)
             }
-            resource if self.runs_pods => copy_rule(resource).is_none_or(|reset| reset(object)),
             _ => true,
         }
     }

@@ -9,9 +9,11 @@ mod ingress_access;
 mod listener;
 mod mounts;
 mod node_pool;
+mod offers;
 mod probe;
 mod probing;
 mod registry;
+mod results;
 mod shared_services;
 mod startup;
 mod status;
@@ -24,7 +26,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use allotment_api::hosts::{HostConfig, HostConfigSpec, HostStatus, PACKAGE};
+use allotment_api::hosts::{HostConfig, HostConfigSpec, PACKAGE};
 use allotment_api::reasons::HostReason;
 use allotment_api::requests::ClusterProvider;
 use allotment_core::providers::node_pool::NodesSummary;
@@ -35,7 +37,6 @@ use allotment_machinery::sync::IgnorePoison as _;
 use allotment_macros::async_impl;
 use allotment_workloads::Kind;
 use kube::ResourceExt as _;
-use kube::api::{Patch, PatchParams, PostParams};
 use kube::runtime::watcher::Event;
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -45,9 +46,11 @@ use crate::names::VirtualCluster;
 use crate::settings::Audience;
 use crate::sync::{Leader, Syncer, optional_kinds};
 use crate::translate::namespace::Wiring;
+use crate::translate::offers::Offers;
 use checks::NodeState;
 pub use listener::PodListeners;
 use probe::Outcome;
+use results::Records;
 use shared_services::SharedServices;
 use status::Observed;
 use verdict::Verdict;
@@ -348,6 +351,7 @@ impl Hosts {
             }
         };
         let shared = SharedServices::read(&connection).await?;
+        let offers = Box::pin(self.check_offers(config, &connection)).await?;
         let syncer = self.syncer(&name);
         let mut other_pods = self.with_host(&name, |host| host.other_pods);
         let lacks_room = syncer.as_ref().is_some_and(|syncer| syncer.lacks_room());
@@ -371,6 +375,7 @@ impl Hosts {
             lacks_room,
             capacity,
             shared,
+            offers,
             pull_secrets,
             probe: None,
         };
@@ -411,44 +416,6 @@ impl Hosts {
     /// Returns the state of the nodes of a host that is a Cluster of this platform.
     fn nodes_of(&self, config: &HostConfig) -> Option<NodesSummary> {
         Some(registry::with_port_warning(&config.spec, NodesSummary::of(&*self.cluster_of(config)?)?))
-    }
-
-    /// Starts the syncer, or replaces it if its inputs have changed. A new syncer repairs whatever the old one left.
-    fn ensure_syncer(&self, name: &str, connection: Arc<Connection>, inputs: Inputs) {
-        let mut state = self.state.lock().ignore_poison();
-        let State { hosts, clusters, .. } = &mut *state;
-        let running = &mut hosts.entry(name.to_owned()).or_default().syncer;
-        if running.as_ref().is_none_or(|running| running.inputs != inputs) {
-            let syncer = Arc::new(Syncer::new(self.leader.clone(), name, connection, inputs.wiring.clone()));
-            clusters.values().filter(|cluster| cluster.host == name).for_each(|cluster| syncer.add(cluster));
-            let stop = CancellationToken::new();
-            *running = Some(RunningSyncer { inputs, syncer: syncer.clone(), _stop: stop.clone().drop_guard() });
-            syncer.tasks().into_iter().for_each(|task| self.spawn(&stop, task));
-        }
-    }
-
-    /// Stores a verdict that has changed, and updates `config`.
-    async fn write_verdict(&self, config: &mut HostConfig, verdict: Option<Verdict>) -> kube::Result<()> {
-        let text = verdict.as_ref().map(Verdict::encode);
-        if text.is_some() && text.as_ref() != config.annotations().get(verdict::ANNOTATION) {
-            let patch = serde_json::json!({"metadata": {
-                "resourceVersion": config.resource_version(), "annotations": {verdict::ANNOTATION: text},
-            }});
-            let api = kube::Api::<HostConfig>::all(self.leader.platform.clone());
-            *config = api.patch(&config.name_any(), &PatchParams::default(), &Patch::Merge(patch)).await?;
-            self.syncer(&config.name_any()).inspect(|syncer| syncer.recheck_visits());
-        }
-        Ok(())
-    }
-
-    async fn write_status(&self, config: &HostConfig, status: HostStatus) -> Result<(), ReconcileError> {
-        if config.status.as_ref() != Some(&status) {
-            let mut updated = config.clone();
-            updated.status = Some(status);
-            let api = kube::Api::<HostConfig>::all(self.leader.platform.clone());
-            api.replace_status(&config.name_any(), &PostParams::default(), &updated).await?;
-        }
-        Ok(())
     }
 }
 
@@ -512,7 +479,7 @@ impl Reconcile for Hosts {
         let presumed_start = connected.as_ref().err().and_then(|problem| self.presumed_start(&config, problem));
         let start_progress = self.start_progress(&config).or(presumed_start);
         let is_connected = connected.is_ok();
-        let mut verdict = None;
+        let mut records = Records::new();
         match connected {
             Ok((connection, mut observed)) => {
                 let connection = self.check_features(&connection, &mut status).await;
@@ -538,7 +505,12 @@ impl Reconcile for Hosts {
                 }
                 let shared_services = observed.shared.usable.clone();
                 let controllers = observed.shared.controllers.clone();
-                verdict = status.connected(&config, observed);
+                let offers = Offers { aliases: observed.shared.aliases.clone(), ..observed.offers.offers.clone() };
+                let contents = observed.offers.contents.clone();
+                records.insert(offers::TEAMS, observed.offers.team_record.clone());
+                if let Some(verdict) = status.connected(&config, observed) {
+                    records.insert(verdict::ANNOTATION, Some(verdict.encode()));
+                }
                 if let Some(cause) = &plugin_problem {
                     status.set_not_isolated(cause);
                 }
@@ -547,7 +519,8 @@ impl Reconcile for Hosts {
                 inputs.wiring.shared_services = shared_services;
                 inputs.wiring.registry_port = registry_port;
                 inputs.wiring.controllers = controllers;
-                self.ensure_syncer(&key.name, connection.clone(), inputs);
+                inputs.wiring.offers = offers;
+                self.ensure_syncer(&key.name, connection.clone(), inputs, contents);
                 self.check_source_ranges(&config).await;
                 status.set_kept_volumes(&self.syncer(&key.name).map(|it| it.kept_volumes()).unwrap_or_default());
             }
@@ -562,6 +535,7 @@ impl Reconcile for Hosts {
                 }
                 // A probe that an outage interrupts says nothing about the host's network, so it runs again.
                 self.with_host(&key.name, |host| drop(host.probe.take_if(|probe| !probe.has_reached_platform())));
+                self.syncer(&key.name).inspect(|syncer| syncer.retain_contents(&config.spec));
                 status.disconnected(problem);
             }
         }
@@ -572,7 +546,7 @@ impl Reconcile for Hosts {
         let is_withdrawing = freedoms.as_ref().is_some_and(|it| it.reason == HostReason::Withdrawing);
         status.set_freedoms(freedoms);
         // The status must follow the host even while admission rejects the annotation.
-        let recorded = self.write_verdict(&mut config, verdict).await;
+        let recorded = self.write_records(&mut config, records).await;
         self.write_status(&config, status.finish()).await?;
         let awaits_nodes = self.awaits_nodes(&config);
         self.report_start(&config);

@@ -9,10 +9,13 @@ use http::Method;
 use super::ingress_access::read_controllers;
 use crate::connections::{Connection, Problem, within_timeout};
 use crate::translate::network_policy::SharedBackend;
+use crate::translate::offers::Alias;
+use crate::views::Service;
 
 #[derive(Default)]
 pub(super) struct SharedServices {
     pub(super) usable: Vec<SharedBackend>,
+    pub(super) aliases: Vec<Alias>,
     /// The problem with each of the others.
     faults: Vec<String>,
     /// The Services of the ingress controllers, if Pods may reach them.
@@ -35,10 +38,18 @@ impl SharedServices {
         let lists = within_timeout(try_join_all(reads)).await.map_err(|error| Problem::of_request(&error))?;
         let mut shared = SharedServices::default();
         for ((namespace, name), list) in names.into_iter().zip(lists) {
-            match list.list("items").first().map(|service| SharedBackend::of(&Object::new(service.clone()))) {
-                Some(Ok(backend)) => shared.usable.push(backend),
-                Some(Err(lack)) => shared.faults.push(format!("Service {namespace}/{name} needs {lack}")),
-                None => shared.faults.push(format!("Service {namespace}/{name} does not exist")),
+            let Some(service) = list.list("items").first() else {
+                shared.faults.push(format!("Service {namespace}/{name} does not exist"));
+                continue;
+            };
+            if Service(service).is_external_name() {
+                let external_name = service.text("spec.externalName").to_owned();
+                shared.aliases.push(Alias { namespace: namespace.clone(), name: name.clone(), external_name });
+                continue;
+            }
+            match SharedBackend::of(&Object::new(service.clone())) {
+                Ok(backend) => shared.usable.push(backend),
+                Err(lack) => shared.faults.push(format!("Service {namespace}/{name} needs {lack}")),
             }
         }
         shared.controllers = read_controllers(host).await.map_err(|error| Problem::of_request(&error))?;
@@ -56,7 +67,7 @@ impl SharedServices {
             return Some(Err(Problem::new(HostReason::InvalidConfig, message)));
         }
         if self.faults.is_empty() {
-            return (!self.usable.is_empty()).then_some(Ok(()));
+            return (!self.usable.is_empty() || !self.aliases.is_empty()).then_some(Ok(()));
         }
         let message = format!("{}; correct the Service on the host, or spec.sharedServices", self.faults.join("; "));
         Some(Err(Problem::new(HostReason::InvalidConfig, message)))

@@ -56,7 +56,8 @@ impl Hosts {
     /// Returns whether a host is known to be a Cluster of this platform, and the Clusters are not listed yet.
     pub(super) fn awaits_cache(&self, config: &HostConfig) -> bool {
         let has_snapshot = self.leader.controllers().is_some_and(|controllers| controllers.has_snapshot());
-        (config.spec.host.cluster_ref.is_some() || node_pool::recorded_pool(config).is_some()) && !has_snapshot
+        let is_own_cluster = config.spec.host.cluster_ref.is_some() || node_pool::recorded_pool(config).is_some();
+        (is_own_cluster || !config.spec.offered_teams().is_empty()) && !has_snapshot
     }
 
     /// Returns the Cluster of this platform that a host is.

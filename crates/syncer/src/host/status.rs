@@ -14,6 +14,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use super::checks::{NodeState, no_nodes};
 use super::features::Results;
 use super::freedoms::Freedoms;
+use super::offers::CheckedOffers;
 use super::probe::{Outcome, interpret};
 use super::shared_services::SharedServices;
 use super::verdict::Verdict;
@@ -55,6 +56,7 @@ pub(super) struct Observed {
     pub(super) lacks_room: bool,
     pub(super) capacity: Option<super::capacity::Capacity>,
     pub(super) shared: SharedServices,
+    pub(super) offers: CheckedOffers,
     pub(super) pull_secrets: Option<Result<(), Problem>>,
     pub(super) probe: Option<Outcome>,
 }
@@ -100,6 +102,7 @@ impl Builder {
             lacks_room,
             capacity,
             shared,
+            offers,
             pull_secrets,
             probe,
             ..
@@ -112,6 +115,7 @@ impl Builder {
         self.status.listen_address = listener.map(|address| address.to_string());
         self.set_result(HostCondition::Connected, Ok(()), "the host's API server responds");
         self.set_optional(HostCondition::SharedServices, shared.result(), "all shared Services are usable");
+        self.set_optional(HostCondition::Offers, offers.result(), "all offers are usable");
         self.set_optional(HostCondition::PullSecrets, pull_secrets, "all pull Secrets are usable");
 
         let probe = if best_node == Some(NodeState::Schedulable) { probe } else { Some(Err(no_nodes())) };
@@ -355,6 +359,7 @@ mod tests {
             lacks_room: false,
             capacity: Default::default(),
             shared: SharedServices::default(),
+            offers: CheckedOffers::default(),
             pull_secrets: None,
             probe,
         }

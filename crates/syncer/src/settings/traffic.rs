@@ -129,11 +129,11 @@ pub(super) fn validate(spec: &HostConfigSpec) -> Vec<FieldError> {
 }
 
 #[derive(Default)]
-struct Errors(Vec<FieldError>);
+pub(super) struct Errors(pub(super) Vec<FieldError>);
 
 impl Errors {
     /// Adds one error for each fault of a value.
-    fn add<'a>(&mut self, path: &Path, value: &str, faults: impl IntoIterator<Item = &'a str>) {
+    pub(super) fn add<'a>(&mut self, path: &Path, value: &str, faults: impl IntoIterator<Item = &'a str>) {
         self.0.extend(faults.into_iter().map(|fault| FieldError::invalid(path, value, fault)));
     }
 }

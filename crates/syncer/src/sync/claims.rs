@@ -214,6 +214,7 @@ impl Scope<'_> {
         let default = self.storage_classes().into_iter().next().unwrap_or_default();
         let class = Claim(claim).storage_class().unwrap_or(&default);
         let mut copy = objects::claim(self.cluster, claim, class);
+        self.attribute(&mut copy);
         self.mark_for_filling(claim, &mut copy).await?;
         self.host.create(CLAIM, copy).await?;
         Ok(Next::Change)
@@ -261,6 +262,8 @@ impl Scope<'_> {
             resized.set(SIZE, claim.field(SIZE).clone());
             let attempt = async { Ok(self.host.update(CLAIM, "", resized).await?) };
             self.with_backoff(&Source::of(CLAIM, &claim), &claim, attempt).await?;
+        } else {
+            self.ensure_attributed(CLAIM, copy).await?;
         }
         Ok(Next::Change)
     }

@@ -8,6 +8,7 @@
 //! - A cluster's backlog delays neither other clusters nor its own deletions. An idle cluster has no task and no timer.
 
 mod arrivals;
+mod attribution;
 mod backends;
 mod budgets;
 mod claims;
@@ -21,6 +22,7 @@ mod first_pass;
 mod gate;
 mod held_claims;
 mod host_names;
+mod identities;
 mod images;
 mod kept_volumes;
 mod lanes;
@@ -30,13 +32,13 @@ mod mounts;
 mod namespace;
 mod network_policies;
 mod objects;
+mod offers;
 mod overruns;
 mod pods;
 mod protection;
 mod registry;
 mod rejections;
 mod results;
-mod shared_services;
 mod sleep;
 mod snapshot_data;
 mod state;
@@ -88,6 +90,7 @@ use crate::settings::{Settings, quantity};
 use crate::translate::mirror::new_event;
 use crate::translate::mirror::{default_storage_class, is_permitted, is_selected};
 use crate::translate::namespace::Wiring;
+use crate::translate::offers::Content;
 use crate::translate::traffic::has_rules;
 use crate::usage::Amounts;
 use crate::volumes::Transfers;
@@ -138,6 +141,8 @@ pub(crate) struct Syncer {
     name: String,
     connection: Arc<Connection>,
     wiring: Wiring,
+    /// The shared Secrets and ConfigMaps.
+    contents: Mutex<Arc<Vec<Content>>>,
     cache: Cache,
     /// Each key holds a host namespace and a [`Work`].
     queue: Arc<Queue<ObjectKey>>,
@@ -182,6 +187,7 @@ impl Syncer {
             name: name.to_owned(),
             connection,
             wiring,
+            contents: Mutex::default(),
             cache: Default::default(),
             queue: Default::default(),
             clusters: Default::default(),
@@ -351,7 +357,8 @@ impl Syncer {
             Work::Traffic => Box::pin(scope.report_traffic()).await,
             Work::Drains => return Box::pin(scope.sync_drains()).await,
             Work::NetworkPolicies => Box::pin(scope.sync_network_policies()).await,
-            Work::SharedServices => return Box::pin(scope.sync_shared_services()).await,
+            Work::Offers => return Box::pin(scope.sync_offers()).await,
+            Work::Attribution => Box::pin(scope.enqueue_attributed()).await,
             Work::Announcement => return Box::pin(scope.sync_announcement()).await,
             Work::Filling => return Box::pin(scope.sync_filling()).await,
             Work::Visits => return Box::pin(scope.sync_visits()).await,

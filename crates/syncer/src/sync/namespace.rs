@@ -32,7 +32,7 @@ impl Scope<'_> {
         [Work::Nodes, Work::Classes, Work::Namespace, Work::Dns, Work::Endpoints, Work::Usage, Work::Drains]
             .iter()
             .for_each(|work| self.enqueue(work));
-        self.enqueue(&Work::SharedServices);
+        self.enqueue(&Work::Offers);
         self.enqueue(&Work::Announcement);
         self.follow_request();
         self.schedule_traffic_report();
@@ -100,6 +100,10 @@ impl Scope<'_> {
             self.enqueue(&Work::NetworkPolicies);
             self.enqueue(&Work::Visits);
             self.prepare().await?;
+        }
+        // The writes above have changed the cached namespace.
+        if let Some(namespace) = self.namespace() {
+            self.ensure_attributed(Kind::Namespace, &namespace).await?;
         }
         Ok(())
     }

@@ -180,8 +180,12 @@ impl Scope<'_> {
             namespaces.push(Object::summary(&body));
         }
         let (classes, stale) = if policies.is_empty() { Default::default() } else { self.classify(&observed).await? };
-        let shared = self.shared_services();
-        let allowances = Allowances::new(self.settings, &self.syncer.wiring, &self.syncer.host_ranges(), &shared);
+        let teams = self.teams()?;
+        let shared = self.shared_services(&teams);
+        let mut allowances = Allowances::new(self.settings, &self.syncer.wiring, &self.syncer.host_ranges(), &shared);
+        for range in self.shared_ranges(&teams) {
+            allowances.open(range);
+        }
         let services = self.map_copies(Kind::Service, |service| Some(service.clone())).await;
         let compiled = compile(&Inputs {
             cluster: self.cluster,

@@ -25,7 +25,7 @@ use crate::translate::pod::update::{PodUpdate, new_pod};
 use crate::translate::pod::{Inputs, References, host_pod};
 use crate::translate::stop::is_stopped;
 use crate::translate::volume_history::{Left, has_left_a_volume};
-use crate::translate::{dns, images, scheduling, status};
+use crate::translate::{attribution, dns, images, scheduling, status};
 use crate::views::{Claim, Metadata, Pod};
 
 const EPHEMERAL: &str = "spec.ephemeralContainers";
@@ -142,13 +142,10 @@ impl Scope<'_> {
             Some(Refusal::Pending) => return Ok(None),
             None => {}
         }
-        if self
-            .read(&Source::new(Kind::ServiceAccount, pod.namespace(), pod.text("spec.serviceAccountName")))
-            .await?
-            .is_none()
-        {
-            return Ok(Some(format!("serviceaccount {:?} not found", pod.text("spec.serviceAccountName"))));
-        }
+        let account = Source::new(Kind::ServiceAccount, pod.namespace(), pod.text("spec.serviceAccountName"));
+        let Some(account) = self.read(&account).await? else {
+            return Ok(Some(format!("serviceaccount {:?} not found", account.name)));
+        };
         if self.host.cached(Kind::Namespace, &self.cluster.namespace).is_some_and(|it| it.is_terminating()) {
             return Ok(Some("the cluster's namespace on the host is being deleted, and is then created again".into()));
         }
@@ -169,11 +166,12 @@ impl Scope<'_> {
             Some(Refusal::Pending) => return Ok(None),
             None => {}
         }
+        let identity = Box::pin(self.choose_identity(pod, &account)).await?;
         // Each of these waits for a write on the host. All must finish, because they record what they have written.
         let (dns, data, tokens, policies) = join4(
             self.prepare_dns(),
             self.ensure_pod_data(references),
-            self.ensure_tokens(pod, &references.tokens),
+            self.ensure_tokens(pod, &references.tokens, identity),
             self.ensure_network_policies(pod),
         )
         .await;
@@ -181,6 +179,9 @@ impl Scope<'_> {
         let desired = match self.render(pod, true).await? {
             Ok(mut desired) => {
                 self.choose_images(&mut desired, pod, None, &loaded).await;
+                if let Some(identity) = identity {
+                    identity.attach(&mut desired);
+                }
                 new_pod(pod, desired)
             }
             Err(obstacle) => return Ok(Some(obstacle.to_string())),
@@ -265,7 +266,13 @@ impl Scope<'_> {
         let namespace =
             &namespace.ok_or_else(|| ReconcileError::other("the cluster's namespace on the host is gone"))?;
         let rules = &self.host_rules(Some(namespace));
-        Ok(host_pod(pod, &Inputs { cluster: self.cluster, settings: self.settings, network, namespace, rules }))
+        let mut copy =
+            host_pod(pod, &Inputs { cluster: self.cluster, settings: self.settings, network, namespace, rules });
+        if let Ok(copy) = &mut copy {
+            attribution::describe_pod(copy, pod, self.settings);
+            self.attribute(copy);
+        }
+        Ok(copy)
     }
 
     /// Reports the host Pod's state to the tenant, and applies the tenant's changes to it.
@@ -315,7 +322,8 @@ impl Scope<'_> {
             // Nothing reads the tokens any more, and they would expire.
             return self.delete_tokens(source).await.map(|()| Next::Change);
         }
-        let renew_at = self.ensure_tokens(&pod, &references.tokens).await?;
+        let identity = Box::pin(self.running_identity(&pod, &copy)).await?;
+        let renew_at = self.ensure_tokens(&pod, &references.tokens, identity).await?;
         self.ensure_pod_data(references).await?;
         if let Err(error) = async { self.update_copy(&pod, &copy, update?).await }.await {
             let message = self.rejection(error, pod.namespace(), &names)?;

@@ -42,7 +42,7 @@ pub(super) struct Memory {
     pub(super) charged: HostMemory,
     /// The ConfigMaps and Secrets that are used or may have a copy, and whether the copy is known to be current.
     pub(super) copies: BTreeMap<Source, bool>,
-    /// The Pods that have a Secret with tokens, with `POD_UID/EPOCH` and the time of renewal if they are known.
+    /// The Pods that have a Secret with tokens, with their version and the time of renewal if they are known.
     pub(super) tokens: BTreeMap<Source, Option<(String, Timestamp)>>,
     /// The host namespace that `copies` and `tokens` describe.
     pub(super) namespace_uid: Option<String>,

@@ -16,6 +16,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::{Result, Scope};
 use crate::api::code;
 use crate::names::{SOURCE_UID, Source, digest};
+use crate::translate::identity::{IDENTITY, Identity};
 use crate::views::Pod;
 
 /// Annotations on the Secret: the time of the next renewal, and a digest of its data.
@@ -27,15 +28,24 @@ const MAX_RENEWAL_SECS: i64 = 24 * 3600;
 const DEFAULT_LIFETIME_SECS: i64 = 3600;
 
 impl Scope<'_> {
-    /// Ensures that the Secret has a current token for each request. Returns the time of the next renewal.
-    pub(super) async fn ensure_tokens(&self, pod: &Object, requests: &[(String, Value)]) -> Result<Option<Timestamp>> {
-        if requests.is_empty() {
-            return Ok(None);
-        }
+    /// Ensures that the Secret has a current token for each request, and for the identity. Returns the time of the next
+    /// renewal.
+    pub(super) async fn ensure_tokens(
+        &self,
+        pod: &Object,
+        requests: &[(String, Value)],
+        identity: Option<&Identity>,
+    ) -> Result<Option<Timestamp>> {
         let source = Source::of(Kind::Pod, pod);
+        if requests.is_empty() && identity.is_none() {
+            // The Secret can be left from an identity that is withdrawn.
+            return self.delete_tokens(&source).await.map(|()| None);
+        }
+
         let now = self.now();
         let epoch = self.token_epoch().await?;
-        let version = format!("{}/{epoch}", pod.uid());
+        let identity_version = identity.map(Identity::version).unwrap_or_default();
+        let version = format!("{}/{epoch}/{identity_version}", pod.uid());
         let known = self.state.memory().tokens.get(&source).cloned();
         if let Some(Some((known, renew_at))) = &known
             && *known == version
@@ -49,6 +59,7 @@ impl Scope<'_> {
         let is_intact = |secret: &&Object| {
             secret.annotation(SOURCE_UID) == Some(pod.uid())
                 && secret.annotation(ACCESS_EPOCH) == Some(&epoch)
+                && secret.annotation(IDENTITY).unwrap_or_default() == identity_version
                 && secret.annotation(DATA_DIGEST) == Some(&digest(&secret.field("data").to_vec()))
         };
         let stored =
@@ -56,11 +67,12 @@ impl Scope<'_> {
         let renew_at = match stored.filter(|renew_at| *renew_at > now) {
             Some(renew_at) => renew_at,
             None => {
-                let (data, renew_at) = self.request_tokens(pod, requests).await?;
+                let (data, renew_at) = self.request_tokens(pod, requests, identity).await?;
                 let mut secret = self.cluster.copy_of(Kind::Pod, pod);
                 secret.set_entry("metadata.annotations", RENEW_AT, time::format(renew_at));
                 secret.set_entry("metadata.annotations", DATA_DIGEST, digest(&data.to_vec()));
                 secret.set_entry("metadata.annotations", ACCESS_EPOCH, epoch.as_str());
+                secret.set_entry("metadata.annotations", IDENTITY, identity_version.as_str());
                 secret.set("data", data);
                 self.state.memory().tokens.insert(source.clone(), None);
                 self.host.apply(Kind::Secret, current, secret).await?;
@@ -94,7 +106,12 @@ impl Scope<'_> {
         Ok(format!("2/{}/{}", account.uid(), account.annotation(ACCESS_EPOCH).unwrap_or_default()))
     }
 
-    async fn request_tokens(&self, pod: &Object, requests: &[(String, Value)]) -> Result<(Value, Timestamp)> {
+    async fn request_tokens(
+        &self,
+        pod: &Object,
+        requests: &[(String, Value)],
+        identity: Option<&Identity>,
+    ) -> Result<(Value, Timestamp)> {
         let account = Pod(pod).service_account();
         let path = format!("{}/token", Kind::ServiceAccount.path(pod.namespace(), account));
         let mut data = Map::new();
@@ -118,7 +135,13 @@ impl Scope<'_> {
                 response.time("status.expirationTimestamp").map_or(lifetime, |end| now.duration_until(end).as_secs());
             renewal_secs = renewal_secs.min(granted.min(lifetime) * RENEWAL_PERCENT / 100);
         }
-        Ok((data.into(), now + SignedDuration::from_secs(renewal_secs.max(1))))
+        if let Some(identity) = identity {
+            let lifetime = Box::pin(self.add_identity(pod, identity, &mut data)).await?;
+            renewal_secs = renewal_secs.min(lifetime.as_secs() * RENEWAL_PERCENT / 100);
+        }
+        // The host omits an empty map, and the digest must match what it stores.
+        let data = if data.is_empty() { Value::Null } else { data.into() };
+        Ok((data, now + SignedDuration::from_secs(renewal_secs.max(1))))
     }
 
     pub(super) async fn delete_tokens(&self, pod: &Source) -> Result<()> {

@@ -20,7 +20,8 @@ use crate::api::{code, rejection};
 use crate::names::{PASSED_ANNOTATIONS, Source};
 use crate::policy::protection;
 use crate::replica::request_of;
-use crate::translate::traffic::{self, Publication, Publisher, route, urls, visits};
+use crate::settings::PORT_QUOTAS;
+use crate::translate::traffic::{self, Publication, Publisher, forced, route, urls, visits};
 use crate::views::Route;
 
 /// The kinds whose copies hold host names.
@@ -92,16 +93,15 @@ impl Scope<'_> {
         let request = self.request();
         let previous_request = std::mem::replace(&mut self.state.memory().request, request.clone());
         if previous_request != request {
-            // The request decides which domains and shared Services the cluster can use.
-            for work in [Work::Certificates, Work::Routes, Work::SharedServices, Work::NetworkPolicies] {
+            // The request decides which domains and offers the cluster can use.
+            for work in [Work::Certificates, Work::Routes, Work::Offers, Work::NetworkPolicies, Work::Attribution] {
                 self.enqueue(&work);
             }
         }
     }
 
     pub(super) async fn enqueue_routes(&self) -> Result<()> {
-        let has_ports =
-            ["services.loadbalancers", "services.nodeports"].iter().any(|it| self.settings.limit(it) != Some(0));
+        let has_ports = PORT_QUOTAS.iter().any(|it| self.settings.limit(it) != Some(0));
         for kind in ROUTE_KINDS.into_iter().chain(route::UNPUBLISHED_KINDS).chain(has_ports.then_some(Kind::Service)) {
             self.keys(kind).await?.into_iter().for_each(|source| self.enqueue(&Work::Object(source)));
         }
@@ -200,10 +200,12 @@ impl Scope<'_> {
     /// Adds the obstacles that only the syncer knows to the publisher's result.
     async fn publish(&self, kind: Kind, object: &Object, publisher: &Publisher<'_>) -> Result<Publication> {
         let mut result = publisher.publish(kind, object);
-        if result.copy.is_none() {
-            return Ok(result);
-        }
-        let protection = if route::is_route(kind) { self.route_protection(kind, object).await? } else { None };
+        let Some(copy) = &result.copy else { return Ok(result) };
+        let protection = if route::is_route(kind) {
+            self.route_protection(kind, object).await?
+        } else {
+            forced::describe_unread(self.settings, &self.ingress_controllers(&traffic::classes_of(kind, copy)))
+        };
         let obstacle = if self.is_unclaimed() {
             Some("the cluster has no request".to_owned())
         } else {

@@ -287,8 +287,8 @@ impl Syncer {
             if matches!(kind, Kind::NetworkPolicy | Kind::Namespace) {
                 self.enqueue(&state, &Work::NetworkPolicies);
             }
-            if self.concerns_shared_service(&source) {
-                self.enqueue(&state, &Work::SharedServices);
+            if self.concerns_offer(&source) {
+                self.enqueue(&state, &Work::Offers);
             }
             if source == announcement {
                 self.enqueue(&state, &Work::Announcement);

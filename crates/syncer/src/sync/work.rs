@@ -31,8 +31,10 @@ pub(super) enum Work {
     Drains,
     /// All NetworkPolicies of the host namespace.
     NetworkPolicies,
-    /// The Services that the host shares with the cluster.
-    SharedServices,
+    /// The objects that stand for the host's offers, and the list in the Cluster's annotation.
+    Offers,
+    /// Enqueue the host objects that name the cluster's request.
+    Attribution,
     /// The ConfigMap that announces the owner's registry.
     Announcement,
     /// The claims of withdrawn mounts, and the report in the Cluster's annotation.
@@ -62,7 +64,8 @@ const NAMED: &[(&str, Work)] = &[
     ("traffic", Work::Traffic),
     ("drains", Work::Drains),
     ("network-policies", Work::NetworkPolicies),
-    ("shared-services", Work::SharedServices),
+    ("offers", Work::Offers),
+    ("attribution", Work::Attribution),
     ("announcement", Work::Announcement),
     ("mounts", Work::Mounts),
     ("filling", Work::Filling),

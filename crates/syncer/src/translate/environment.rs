@@ -102,7 +102,7 @@ pub(super) fn apply(pod: &Object, spec: &mut Value, inputs: &Inputs<'_>) -> Resu
 }
 
 /// Adds the variables that a container does not set itself. They come first, so that its own can refer to them.
-fn prepend_variables(container: &mut Value, variables: &[Value]) {
+pub(super) fn prepend_variables(container: &mut Value, variables: &[Value]) {
     let own = Container(container).env();
     let is_unset = |variable: &&Value| own.iter().all(|other| other.text("name") != variable.text("name"));
     let env: Vec<Value> = variables.iter().filter(is_unset).chain(own).cloned().collect();

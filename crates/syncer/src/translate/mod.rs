@@ -2,9 +2,11 @@
 //!
 //! Each starts from an empty object and copies only the fields that it knows. [`crate::policy`] rejects all others.
 
+pub(crate) mod attribution;
 pub(crate) mod claim_deletion;
 pub(crate) mod dns;
 pub(crate) mod environment;
+pub(crate) mod identity;
 pub(crate) mod images;
 pub(crate) mod incoming;
 pub(crate) mod local_names;
@@ -15,6 +17,7 @@ pub(crate) mod namespace;
 pub(crate) mod network_policy;
 pub(crate) mod node_ports;
 pub(crate) mod objects;
+pub(crate) mod offers;
 pub(crate) mod pod;
 pub(crate) mod pulls;
 pub(crate) mod readiness;

@@ -10,6 +10,7 @@ use allotment_workloads::Kind;
 
 use super::mounts;
 use super::network_policy::SharedBackend;
+use super::offers::Offers;
 use super::services::SERVICE_NAME;
 use crate::names::{CLUSTER, CLUSTER_ID, VirtualCluster};
 use crate::settings::Settings;
@@ -38,6 +39,7 @@ pub(crate) struct Wiring {
     /// Only the leader knows this, and the fields below.
     pub(crate) pod_setup: PodSetup,
     pub(crate) shared_services: Vec<SharedBackend>,
+    pub(crate) offers: Offers,
     /// The port of `localhost` at which the owner's registry serves the clusters now.
     pub(crate) registry_port: Option<u16>,
     /// The Services of the ingress controllers, if Pods may reach them.

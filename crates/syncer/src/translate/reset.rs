@@ -1,7 +1,7 @@
 //! Removes what a host has given to the objects of a virtual cluster, so that its workloads start again in a copy,
 //! after a sleep or on another host.
 
-use allotment_api::hosts::{SHARED_SERVICE, SOURCE_HOST_NAMES};
+use allotment_api::hosts::SOURCE_HOST_NAMES;
 use allotment_fields::Fields as _;
 use allotment_machinery::json;
 use allotment_machinery::json::Value;
@@ -9,6 +9,7 @@ use allotment_workloads::Kind;
 
 use super::dns;
 use super::mirror::is_host_class;
+use super::offers::is_shared;
 use super::registry::is_announcement;
 use super::stop::has_final_phase;
 use super::traffic::host_names;
@@ -24,7 +25,8 @@ pub fn copy_rule(resource: &str) -> Option<Rule> {
         "nodes" | "persistentvolumes" => |_| false,
         "storageclasses.storage.k8s.io" | "ingressclasses.networking.k8s.io" => |class| !is_host_class(class),
         "endpoints" | "endpointslices.discovery.k8s.io" => |endpoints| !lists_pods(endpoints) && !is_shared(endpoints),
-        "configmaps" => |config_map| !is_announcement(config_map),
+        "configmaps" => |config_map| !is_announcement(config_map) && !is_shared(config_map),
+        "secrets" => |secret| !is_shared(secret),
         "pods" => copy_pod,
         "services" => reset_service,
         "persistentvolumeclaims" => copy_claim,
@@ -40,11 +42,6 @@ pub fn copy_rule(resource: &str) -> Option<Rule> {
         | "replicationcontrollers" => reset_readiness,
         _ => return None,
     })
-}
-
-/// Returns whether an object stands for a Service of the host, which the host may not share with a copy.
-fn is_shared(object: &Value) -> bool {
-    object.entry("metadata.labels", SHARED_SERVICE).is_some()
 }
 
 /// Returns whether Endpoints or an EndpointSlice hold addresses of the source's Pods.
@@ -145,6 +142,8 @@ fn remove(object: &mut Value, paths: &[&str]) {
 
 #[cfg(test)]
 mod tests {
+    use allotment_api::hosts::SHARED_SERVICE;
+
     use super::*;
 
     #[test]

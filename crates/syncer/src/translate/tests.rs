@@ -38,6 +38,7 @@ pub(crate) fn wiring() -> Wiring {
         nameservers: Vec::new(),
         pod_setup: Default::default(),
         shared_services: Vec::new(),
+        offers: Default::default(),
         registry_port: None,
         controllers: Vec::new(),
     }

@@ -11,7 +11,7 @@ use allotment_machinery::json::{self, Map, Value};
 use allotment_workloads::{Kind, Object};
 
 use super::entries;
-use crate::names::{DIGEST, PASSED_ANNOTATIONS, SOURCE, digest, is_tenant_key};
+use crate::names::{DIGEST, PASSED_ANNOTATIONS, PASSED_LABELS, SOURCE, digest, is_tenant_key};
 use crate::views::Service;
 
 /// Annotation: for each field of the spec that admission has changed, a digest of what was desired, and the result.
@@ -103,9 +103,10 @@ pub(crate) fn record_admission(kind: Kind, desired: &Value, stored: &Object) -> 
 
 /// Sets the desired labels and annotations, and removes those of the tenant that are no longer desired.
 pub(super) fn merge_metadata(object: &mut Value, desired: &Value) {
-    let passed = object.entry("metadata.annotations", PASSED_ANNOTATIONS).unwrap_or_default().to_owned();
-    let passed: Vec<&str> = passed.split(' ').chain([PASSED_ANNOTATIONS]).collect();
-    for (path, passed) in [("metadata.labels", &[][..]), ("metadata.annotations", &passed)] {
+    // The labels come first, because the annotations list them.
+    for (path, record) in [("metadata.labels", PASSED_LABELS), ("metadata.annotations", PASSED_ANNOTATIONS)] {
+        let passed = object.entry("metadata.annotations", record).unwrap_or_default().to_owned();
+        let passed: Vec<&str> = passed.split(' ').chain([PASSED_LABELS, PASSED_ANNOTATIONS]).collect();
         if let Some(map) = object.field_mut(path).as_object_mut() {
             map.retain(|key, _| !is_tenant_key(key) && !passed.contains(&key));
         }

@@ -172,6 +172,11 @@ impl Allowances {
         }
     }
 
+    /// Lets Pods reach a range of addresses too.
+    pub(crate) fn open(&mut self, range: &str) {
+        self.blocks.extend(parse_range(range).and_then(|range| Block::new(range, [])));
+    }
+
     /// Returns the ingress rules of a Pod that the tenant does not isolate.
     pub(super) fn ingress(&self) -> Vec<Value> {
         let controllers = self.ingress_namespaces.iter().map(|name| namespace_peer(name));

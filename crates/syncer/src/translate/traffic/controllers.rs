@@ -43,6 +43,12 @@ impl Controllers {
         Controllers(controllers)
     }
 
+    /// Returns whether some of these annotations are meant for another controller, and none for these.
+    pub(super) fn ignores_all(&self, keys: &[&str]) -> bool {
+        let is_read = |key: &&str| self.0.iter().any(|controller| key.starts_with(controller.prefix));
+        keys.iter().any(|key| self.describe_foreign(key).is_some()) && !keys.iter().any(is_read)
+    }
+
     /// Describes an annotation that is meant for another controller.
     pub(super) fn describe_foreign(&self, key: &str) -> Option<String> {
         let reader = KNOWN.iter().find(|known| key.starts_with(known.prefix))?;
@@ -65,6 +71,17 @@ mod tests {
 
     use super::*;
     use crate::translate::tests::object;
+
+    #[test]
+    fn forced_annotations_need_one_that_the_controller_reads() {
+        let class = object(Kind::IngressClass, "spec: {controller: traefik.io/ingress-controller}");
+        let traefik = Controllers::of_classes([Some(class)]);
+        let for_nginx = "nginx.ingress.kubernetes.io/auth-url";
+
+        assert!(traefik.ignores_all(&[for_nginx, "example.com/owner"]));
+        assert!(!traefik.ignores_all(&[for_nginx, "traefik.ingress.kubernetes.io/router.middlewares"]));
+        assert!(!traefik.ignores_all(&[]));
+    }
 
     #[test]
     fn annotation_is_foreign_only_if_every_controller_is_known_to_ignore_it() {

@@ -14,6 +14,8 @@
 //! registry. The request's label is known before the cluster exists, so a chart can name it. A rule without a host name
 //! would match the requests for all clusters, so it gets the first own domain instead.
 //!
+//! A name of the form `ANYTHING--LABEL.DOMAIN` is the cluster's too, so that one wildcard certificate covers all of them.
+//!
 //! With the owner's freedom `host-names`, a cluster can also use every name that is in no other cluster's domains.
 //!
 //! Several clusters can ask for such a name, or for one in a team's domain, so two more rules apply:
@@ -34,9 +36,14 @@ use allotment_workloads::{Kind, Object};
 use super::{Publication, Publisher, host_names};
 use crate::settings::Audience;
 
+/// The length of one part of a name in DNS. Kubernetes limits only the whole name.
+const MAX_LABEL_BYTES: usize = 63;
+
 /// The reason why a host name is not published.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Denial {
+    /// No client could look the name up.
+    LongLabel,
     /// The name is in none of the cluster's domains.
     OutsideDomains,
     /// The cluster can use any name, except those in the domains of other clusters, such as this one.
@@ -67,7 +74,7 @@ impl Publisher<'_> {
     pub(super) fn may_use(&self, name: &str) -> bool {
         // A certificate for development often has `*.localhost`, and the other clusters have the same owner.
         self.settings.audience() == Audience::Owner
-            || self.own_domains().iter().any(|domain| is_within(name, domain))
+            || self.own_domains().iter().any(|domain| is_own_name(name, domain))
             || self.is_in_team_domain(name)
             || self.is_free(name)
     }
@@ -89,7 +96,11 @@ impl Publisher<'_> {
     }
 
     fn find_denial(&self, object: &Object, name: &str, own_domains: &[String]) -> Option<Denial> {
-        let is_own = own_domains.iter().any(|domain| is_within(name, domain));
+        if name.split('.').any(|label| label.len() > MAX_LABEL_BYTES) {
+            return Some(Denial::LongLabel);
+        }
+
+        let is_own = own_domains.iter().any(|domain| is_own_name(name, domain));
         if !is_own && !self.is_in_team_domain(name) && !self.is_free(name) {
             let has_freedom = self.settings.allows(Freedom::HostNames);
             return Some(if has_freedom { Denial::Reserved } else { Denial::OutsideDomains });
@@ -122,6 +133,7 @@ impl Publisher<'_> {
 
     fn explain(&self, denial: Denial, name: &str) -> String {
         match denial {
+            Denial::LongLabel => format!("DNS allows {MAX_LABEL_BYTES} characters between two dots; shorten the name"),
             Denial::Reserved => format!(
                 "it overlaps the names that are reserved for other clusters; choose another, such as {}",
                 self.suggested_domains().join(" or ")
@@ -186,6 +198,11 @@ pub(crate) fn describe_holder(request: Option<&ObjectKey>) -> String {
     format!("{holder} holds it; remove it there, or choose another")
 }
 
+/// Returns whether a name belongs to one of a cluster's own domains. The hash in that keeps it from being another's.
+fn is_own_name(name: &str, domain: &str) -> bool {
+    is_within(name, domain) || name.strip_suffix(domain).is_some_and(|prefix| prefix.ends_with("--"))
+}
+
 /// Returns whether an object comes from a snapshot, and had the name in the cluster of which that was taken.
 fn was_used_by_source(object: &Object, name: &str) -> bool {
     let names = object.annotation(SOURCE_HOST_NAMES).unwrap_or_default();
@@ -230,6 +247,22 @@ mod tests {
             let note = denial("{}", "spec: {}", name);
             assert_eq!(note.is_some(), expected.is_some(), "{name}: {note:?}");
             assert!(note.unwrap_or_default().contains(expected.unwrap_or_default()), "{name}");
+        }
+    }
+
+    #[test]
+    fn tenant_gets_flat_names_that_end_in_its_own() {
+        let own = host_name::of_request("default", "shop");
+        let of_other = host_name::of_request("default", "api--shop");
+        for (label, expected) in [
+            (format!("api--{own}"), None),
+            (format!("api-{own}"), Some("can use only")),
+            (of_other, Some("can use only")),
+            (format!("{}--{own}", "a".repeat(50)), Some("63 characters")),
+        ] {
+            let note = denial("{servesTenants: true}", "spec: {}", &format!("{label}.localhost"));
+            assert_eq!(note.is_some(), expected.is_some(), "{label}: {note:?}");
+            assert!(note.unwrap_or_default().contains(expected.unwrap_or_default()), "{label}");
         }
     }
 

@@ -8,6 +8,7 @@
 mod certificate;
 mod controllers;
 mod domains;
+pub(crate) mod forced;
 mod ingress;
 mod path_pattern;
 pub(crate) mod route;
@@ -89,11 +90,17 @@ impl<'a> Publisher<'a> {
     }
 
     pub(crate) fn publish(&self, kind: Kind, object: &Object) -> Publication {
-        if kind == Kind::Ingress { self.ingress(object) } else { self.route(kind, object) }
+        let mut result = if kind == Kind::Ingress { self.ingress(object) } else { self.route(kind, object) };
+        forced::apply(self.settings, kind, object, &mut result);
+        result
     }
 
-    /// Returns whether the host's settings permit the host names and the paths of an existing copy.
+    /// Returns whether the host's settings permit the annotations, host names and paths of an existing copy.
     pub(crate) fn permits_copy(&self, kind: Kind, copy: &Object) -> bool {
+        if !forced::permits_copy(self.settings, kind, copy) {
+            return false;
+        }
+
         let mut names = host_names(kind, copy);
         if kind == Kind::Ingress {
             if !self.settings.path_patterns && ingress::has_pattern(Ingress(copy)) {

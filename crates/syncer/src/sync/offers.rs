@@ -1,0 +1,221 @@
+//! Gives a cluster what its host offers to its team, and removes what it no longer does (docs/adr/offers.md).
+//!
+//! The host's check reads each offer once for all clusters, so this makes no request to the host.
+
+use std::sync::Arc;
+
+use allotment_api::hosts::{HostConfigSpec, HostOffer as _, OFFERS};
+use allotment_framework::{Next, ReconcileError};
+use allotment_machinery::json;
+use allotment_machinery::json::Value;
+use allotment_machinery::sync::IgnorePoison as _;
+use allotment_workloads::{Kind, Object};
+
+use super::{REJECTION_RETRY_INTERVAL, Result, Scope, Syncer, Work};
+use crate::api::rejection;
+use crate::names::Source;
+use crate::translate::identity::Identity;
+use crate::translate::network_policy::SharedBackend;
+use crate::translate::offers::{Content, Offers, Provided, Repair, decide_repair, is_shared};
+
+const PROVIDED_KINDS: [Kind; 4] = [Kind::Secret, Kind::ConfigMap, Kind::EndpointSlice, Kind::Service];
+
+impl Syncer {
+    pub(crate) fn offers(&self) -> &Offers {
+        &self.wiring.offers
+    }
+
+    /// Replaces the shared Secrets and ConfigMaps. All clusters follow if they differ.
+    pub(crate) fn set_contents(&self, contents: Vec<Content>) {
+        if *self.contents() != contents {
+            *self.contents.lock().ignore_poison() = Arc::new(contents);
+            self.enqueue_all(&Work::Offers);
+        }
+    }
+
+    /// Withdraws the Secrets and ConfigMaps whose entries have changed, while the host cannot be read.
+    pub(crate) fn retain_contents(&self, spec: &HostConfigSpec) {
+        let is_offered = |content: &&Content| match content.kind {
+            Kind::Secret => spec.shared_secrets.contains(&content.offer),
+            _ => spec.shared_config_maps.contains(&content.offer),
+        };
+        self.set_contents(self.contents().iter().filter(is_offered).cloned().collect());
+    }
+
+    fn contents(&self) -> Arc<Vec<Content>> {
+        self.contents.lock().ignore_poison().clone()
+    }
+
+    /// Returns whether a change of an object in a cluster can concern an offer.
+    pub(super) fn concerns_offer(&self, changed: &Source) -> bool {
+        if changed.kind != Kind::Namespace && !PROVIDED_KINDS.contains(&changed.kind) {
+            return false;
+        }
+        let is_changed = |namespace: &str, name: &str| match changed.kind {
+            Kind::Namespace => changed.name == namespace,
+            _ => changed.namespace == namespace && changed.name == name,
+        };
+
+        let mut services = self.connection.settings.shared_services.iter();
+        services.any(|service| is_changed(&service.namespace, &service.name))
+            || self
+                .contents()
+                .iter()
+                .any(|Content { offer, .. }| offer.targets().iter().any(|namespace| is_changed(namespace, &offer.name)))
+    }
+}
+
+impl<'a> Scope<'a> {
+    /// Returns the namespaces of the cluster's requests, or none unless each has the team that the offers were made to.
+    pub(super) fn teams(&self) -> Result<Vec<String>> {
+        let offered = &self.syncer.wiring.offers.teams;
+        if offered.is_empty() {
+            return Ok(Vec::new());
+        }
+
+        // A cache that is still loading must not pass for a withdrawal.
+        let unknown = || ReconcileError::other("the teams are unknown while the controllers restart");
+        let controllers = self.syncer.leader.controllers().ok_or_else(unknown)?;
+        let cluster = self.cached_cluster();
+        let tenants = cluster.iter().flat_map(|cluster| &cluster.spec.tenants).filter(|tenant| !tenant.released);
+        let namespaces: Vec<String> = tenants.map(|tenant| tenant.namespace.clone()).collect();
+
+        // A new team can have the name before the host's next check.
+        let are_offered = controllers.try_with_index(|index| {
+            namespaces.iter().all(|namespace| match (offered.get(namespace), index.team_in(namespace)) {
+                (Some(uid), Some(team)) => team.project.metadata.uid.as_ref() == Some(uid),
+                (uid, _) => uid.is_some(),
+            })
+        });
+        Ok(if are_offered.ok_or_else(unknown)? { namespaces } else { Vec::new() })
+    }
+
+    /// Returns the Services with Pods that the cluster of these teams gets.
+    pub(super) fn shared_services(&self, teams: &[String]) -> Vec<&'a SharedBackend> {
+        let backends = self.syncer.wiring.shared_services.iter();
+        backends.filter(|backend| self.gets_service(teams, &backend.namespace, &backend.name)).collect()
+    }
+
+    pub(super) fn shared_ranges(&self, teams: &[String]) -> Vec<&'a str> {
+        let ranges = self.settings.shared_ranges.iter().filter(|range| range.is_for(teams));
+        ranges.map(|range| range.cidr.as_str()).collect()
+    }
+
+    pub(super) fn identities(&self, teams: &[String]) -> Vec<&'a Identity> {
+        // A spec that has bypassed admission must not open an identity to everyone.
+        let identities = self.syncer.wiring.offers.identities.iter();
+        identities.filter(|it| !it.offer.request_namespaces.is_empty() && it.offer.is_for(teams)).collect()
+    }
+
+    fn gets_service(&self, teams: &[String], namespace: &str, name: &str) -> bool {
+        let mut offers = self.settings.shared_services.iter();
+        offers.any(|offer| offer.namespace == namespace && offer.name == name && offer.is_for(teams))
+    }
+
+    pub(super) async fn sync_offers(&self) -> Result<Next> {
+        let teams = self.teams()?;
+        let provided = self.render_offers(&teams);
+        self.delete_withdrawn(&provided).await?;
+
+        let mut next = Next::Change;
+        for object in &provided {
+            let Err(error) = self.provide(object).await else { continue };
+            let ReconcileError::Api(cause) = &error else { return Err(error) };
+            let Some(cause) = rejection(cause) else { return Err(error) };
+
+            let Source { kind, .. } = object.source;
+            let message = format!("the host's {} cannot appear: {cause}", kind.name());
+            self.warn(kind, &Object::new(object.desired.clone()), "FailedSync", &message).await;
+            next = Next::After(REJECTION_RETRY_INTERVAL);
+        }
+
+        self.report_offers(&teams, &provided).await?;
+        Ok(next)
+    }
+
+    fn render_offers(&self, teams: &[String]) -> Vec<Provided> {
+        let mut provided: Vec<Provided> = self.shared_services(teams).into_iter().map(Provided::service).collect();
+        for alias in &self.syncer.wiring.offers.aliases {
+            if self.gets_service(teams, &alias.namespace, &alias.name) {
+                provided.push(Provided::alias(alias));
+            }
+        }
+
+        let contents = self.syncer.contents();
+        for object in contents.iter().filter(|content| content.offer.is_for(teams)).flat_map(Content::render) {
+            // Of two offers for one name, the first applies.
+            if !provided.iter().any(|earlier| earlier.source == object.source) {
+                provided.push(object);
+            }
+        }
+        provided
+    }
+
+    async fn delete_withdrawn(&self, provided: &[Provided]) -> Result<()> {
+        let sources = &self.syncer.leader.replica.sources;
+        for kind in PROVIDED_KINDS {
+            for entry in sources.entries(&self.cluster.tenant, kind, None).await.map_err(ReconcileError::other)? {
+                let body = entry.body();
+                self.turn.spend(body.len()).await;
+
+                let object = Object::summary(&body);
+                if is_shared(&object) && !provided.iter().any(|it| it.covers(&Source::of(kind, &object))) {
+                    self.tenant.delete(kind, &object, None).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn provide(&self, provided: &Provided) -> Result<()> {
+        let Provided { source, desired, endpoints } = provided;
+        self.read_or_create(Kind::Namespace, json!({"metadata": {"name": (source.namespace.as_str())}})).await?;
+
+        let is_ours = self.ensure_provided(source, desired).await?;
+        if is_ours && let Some(slice) = endpoints {
+            self.ensure_provided(&Source { kind: Kind::EndpointSlice, ..source.clone() }, slice).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns `false` if the tenant has an object of its own with that name.
+    async fn ensure_provided(&self, source: &Source, desired: &Value) -> Result<bool> {
+        let kind = source.kind;
+        let Some(current) = self.read(source).await? else {
+            self.tenant.create(kind, desired.clone()).await?;
+            return Ok(true);
+        };
+
+        if !is_shared(&current) {
+            let is_data = matches!(kind, Kind::ConfigMap | Kind::Secret);
+            let reason = if is_data { "HidesSharedObject" } else { "HidesSharedService" };
+            let message = "this object hides one that the host shares; delete it to get that one";
+            self.warn(kind, &current, reason, message).await;
+            return Ok(false);
+        }
+
+        match decide_repair(kind, &current, desired) {
+            Some(Repair::Update(updated)) => drop(self.tenant.update(kind, "", updated).await?),
+            Some(Repair::Delete) => self.tenant.delete(kind, &current, None).await?,
+            None => {}
+        }
+        Ok(true)
+    }
+
+    /// Lists the offers on the Cluster, where `allot explain` finds them.
+    async fn report_offers(&self, teams: &[String], provided: &[Provided]) -> Result<()> {
+        let mut lines = Vec::new();
+        for Source { kind, namespace, name } in provided.iter().map(|object| &object.source) {
+            lines.push(format!("{} {namespace}/{name}", kind.name()));
+        }
+        for range in self.shared_ranges(teams) {
+            lines.push(format!("the addresses {range}"));
+        }
+        for identity in self.identities(teams) {
+            let annotations = identity.offer.annotations.iter().map(|(key, value)| format!("{key}={value}"));
+            let annotations: Vec<String> = annotations.collect();
+            lines.push(format!("an identity for ServiceAccounts with {}", annotations.join(" and ")));
+        }
+        self.annotate_cluster(OFFERS, (!lines.is_empty()).then(|| lines.join("\n"))).await
+    }
+}
