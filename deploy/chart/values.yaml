@@ -87,8 +87,17 @@ inClusterHost: false
 host:
   # Publishes Ingresses and routes below this domain. The controllers find the IngressClass or the Gateway.
   domain: null
-  # Services of this cluster that every virtual cluster gets, as NAMESPACE/NAME.
+  # What this cluster offers to virtual clusters. Each entry is a value of the flag, such as data/db,for=garden-shop.
   sharedServices: null
+  sharedRanges: null
+  sharedSecrets: null
+  sharedConfigMaps: null
+  identities: null
+  # The keys of the labels and annotations that users' Pods keep in this cluster.
+  passedLabels: null
+  passedAnnotations: null
+  # The annotations of every published Ingress, as KEY=VALUE.
+  forcedAnnotations: null
   # Secrets in the namespace allot-planes, with which the nodes pull the images of users' Pods.
   imagePullSecrets: null
   # Further flags, such as --ingress-class=traefik or --load-balancers=2.

@@ -30,6 +30,7 @@ mod mounts;
 mod moves;
 mod nodes;
 mod objects;
+mod offers;
 mod oidc;
 mod openmcp;
 mod orphans;

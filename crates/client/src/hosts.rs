@@ -4,6 +4,7 @@ mod add;
 mod drain;
 mod in_cluster;
 pub mod nearby;
+pub mod offers;
 pub mod opening;
 mod platform_address;
 mod snapshot_data;
@@ -116,6 +117,7 @@ pub fn explain<'a>(platform: &'a PlatformClient, request: &'a ClusterRequest) ->
                 host.filter(|host| host.spec.provider_ref == profile.name).map(|host| HostSummary::new(&host));
             details.host_usage = HostUsage::of(&cluster);
             (details.urls, details.inactive) = (host_features::urls(&cluster), host_features::inactive(&cluster));
+            details.shared = host_features::offers(&cluster);
         }
         details
     })

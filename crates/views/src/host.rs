@@ -306,6 +306,9 @@ pub struct HostDetails {
     pub host_usage: Option<HostUsage>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub urls: Vec<String>,
+    /// What the host shares with the cluster.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub shared: Vec<String>,
     /// The objects that wait for a setting of the host.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub inactive: Vec<String>,
@@ -322,8 +325,10 @@ impl HostDetails {
         let freedoms = self.host.iter().filter_map(HostSummary::describe_freedoms).map(|freedoms| ("", freedoms));
         let quota = self.host_usage.iter().map(|usage| ("quota", usage.describe()));
         let urls = self.urls.iter().map(|url| ("url", url.clone()));
+        let shared = self.shared.iter().map(|offer| ("shared", offer.clone()));
         let inactive = self.inactive.iter().map(|object| ("inactive", format!("{object}; its Events say why")));
-        for (label, line) in host.chain(problem).chain(freedoms).chain(quota).chain(urls).chain(inactive) {
+        for (label, line) in host.chain(problem).chain(freedoms).chain(quota).chain(urls).chain(shared).chain(inactive)
+        {
             text += &format!("\n  {label:<11}{}", sanitize(&line));
         }
         // The next step of a denial may already be the only advice.

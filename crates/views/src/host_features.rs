@@ -1,6 +1,6 @@
 //! The features of a host, as its operator and its tenants see them.
 
-use allotment_api::hosts::{Feature, Freedom, HostConfig, HostConfigSpec, INACTIVE, InactiveObject, URLS};
+use allotment_api::hosts::{Feature, Freedom, HostConfig, HostConfigSpec, INACTIVE, InactiveObject, OFFERS, URLS};
 use allotment_api::reasons::HostCondition;
 use allotment_api::requests::{Cluster, Offer};
 use allotment_api::traits::{DOMAIN_PREFIX, FEATURE_PREFIX, HTTP_PORT_PREFIX, VIRTUAL};
@@ -37,11 +37,16 @@ pub fn table(host: &HostConfig, found: &Found) -> String {
         true => row(name, false, format!("pass {flag}")),
         false => row(name, true, items.join(", ")),
     };
-    let services = spec.shared_services.iter().map(|it| format!("{}/{}", it.namespace, it.name)).collect();
-    let others = [
-        list("pull-secrets", spec.image_pull_secrets.clone(), "--image-pull-secret NAME"),
-        list("shared-services", services, "--shared-service NAMESPACE/NAME"),
-    ];
+    let mut others = vec![list("pull-secrets", spec.image_pull_secrets.clone(), "--image-pull-secret NAME")];
+    for offers in spec.offers() {
+        let name =
+            offers.flag.strip_suffix('y').map_or_else(|| format!("{}s", offers.flag), |stem| format!("{stem}ies"));
+        others.push(list(
+            &name,
+            offers.entries.iter().map(|entry| entry.id()).collect(),
+            &format!("--{}", offers.flag),
+        ));
+    }
     let teams = spec.ingress.iter().flat_map(|it| &it.team_domains);
     let teams = teams.map(|it| row("team-domain", true, format!("{} for namespace {}", it.domain, it.namespace)));
     let freedoms = match &spec.owner {
@@ -80,6 +85,9 @@ fn detail(feature: Feature, host: &HostConfig, found: &Found) -> String {
         Feature::Ingress => {
             let classes = ingress.map(|it| it.classes.clone()).unwrap_or_default();
             publishing(classes, &found.classes, "IngressClass", "--ingress-class NAME")
+        }
+        Feature::Routes | Feature::LoadBalancers | Feature::NodePorts if host.spec.is_protected() => {
+            "they would bypass the forced annotations".to_owned()
         }
         Feature::Routes if condition.is_some_and(|it| it.status == "True") => {
             let detail = publishing(gateways.collect(), &found.gateways, "Gateway", "--gateway NAMESPACE/NAME");
@@ -161,6 +169,11 @@ pub fn describe(offer: &Offer) -> Option<String> {
 /// Returns the URLs of a virtual cluster's published objects.
 pub fn urls(cluster: &Cluster) -> Vec<String> {
     cluster.annotations().get(URLS).iter().flat_map(|urls| urls.split_whitespace()).map(str::to_owned).collect()
+}
+
+/// Describes the offers that a virtual cluster gets from its host.
+pub fn offers(cluster: &Cluster) -> Vec<String> {
+    cluster.annotations().get(OFFERS).iter().flat_map(|offers| offers.lines()).map(str::to_owned).collect()
 }
 
 /// Returns the objects of a virtual cluster that wait for a setting of its host.

@@ -27,7 +27,15 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- if kindIs "string" $host.domain }}
 {{- $flags = append $flags (print "--domain=" $host.domain) }}
 {{- end }}
-{{- range $flag, $entries := dict "--shared-service=" $host.sharedServices "--image-pull-secret=" $host.imagePullSecrets }}
+{{- $lists := dict "--image-pull-secret=" $host.imagePullSecrets "--identity=" $host.identities }}
+{{- $_ := set $lists "--shared-service=" $host.sharedServices }}
+{{- $_ := set $lists "--shared-range=" $host.sharedRanges }}
+{{- $_ := set $lists "--shared-secret=" $host.sharedSecrets }}
+{{- $_ := set $lists "--shared-config-map=" $host.sharedConfigMaps }}
+{{- $_ := set $lists "--pass-label=" $host.passedLabels }}
+{{- $_ := set $lists "--pass-annotation=" $host.passedAnnotations }}
+{{- $_ := set $lists "--force-annotation=" $host.forcedAnnotations }}
+{{- range $flag, $entries := $lists }}
 {{- if kindIs "slice" $entries }}
 {{- range prepend $entries "" }}
 {{- $flags = append $flags (print $flag .) }}

@@ -78,6 +78,7 @@ Examples:
   allot create host local --keep mounts,registry
   allot create host lab --host-kubeconfig lab.kubeconfig --domain apps.example.com
   allot create host lab --load-balancers 2 --team-domain shop=shop.example.com
+  allot create host lab --shared-secret data/db,for=garden-shop,into=default
   allot create host lab --host-kubeconfig ~/.kube/config --host-context kind-lab --dry-run
   allot create host pool --cluster allot-clusters/pool --storage-class fast
 
@@ -128,9 +129,6 @@ pub(crate) struct HostAdd {
     /// Image on the nodes that every cluster may run without a pull, or a prefix with * (repeatable). '' removes all
     #[arg(long = "preloaded-image", value_name = "IMAGE")]
     pub(crate) preloaded_images: Vec<String>,
-    /// Service of the host to add to every cluster (repeatable). '' removes all others
-    #[arg(long = "shared-service", value_name = "NAMESPACE/NAME", value_parser = shared_service)]
-    pub(crate) shared_services: Vec<(String, String)>,
     /// Image of CoreDNS
     #[arg(long, value_name = "IMAGE")]
     pub(crate) dns_image: Option<String>,
@@ -157,6 +155,8 @@ pub(crate) struct HostAdd {
     pub(crate) timeout: Duration,
     #[command(flatten)]
     pub(crate) traffic: TrafficFlags,
+    #[command(flatten)]
+    pub(crate) offers: super::offers::OfferFlags,
 }
 
 /// The flags of `allot create host` for incoming traffic.
@@ -274,20 +274,16 @@ fn namespaced(text: &str) -> Result<(String, String), String> {
     Ok((namespace(home)?, object_name(name)?))
 }
 
-fn shared_service(text: &str) -> Result<(String, String), String> {
-    if text.is_empty() { Ok(Default::default()) } else { namespaced(text) }
-}
-
 fn team_domain(text: &str) -> Result<(String, String), String> {
     let (home, domain) =
         text.split_once('=').ok_or("expected NAMESPACE=DOMAIN, or NAMESPACE= to remove its domains")?;
     Ok((namespace(home)?, domain.to_owned()))
 }
 
-fn label(text: &str) -> Result<(String, Option<String>), String> {
+pub(super) fn label(text: &str) -> Result<(String, Option<String>), String> {
     match (text.split_once('='), text.strip_suffix('-')) {
         (Some((key, value)), _) => Ok((key.to_owned(), Some(value.to_owned()))),
         (None, Some(key)) => Ok((key.to_owned(), None)),
-        (None, None) => Err("expected KEY=VALUE, or KEY- to remove the label".to_owned()),
+        (None, None) => Err("expected KEY=VALUE, or KEY- to remove it".to_owned()),
     }
 }

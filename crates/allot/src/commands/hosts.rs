@@ -145,7 +145,7 @@ fn settings(arguments: &HostAdd) -> Settings {
         image_pull_secrets: it.image_pull_secrets,
         preloaded_images: it.preloaded_images,
         stops_pods: yes,
-        shared_services: it.shared_services,
+        offers: it.offers.changes(),
         traffic: Traffic {
             domain,
             classes,

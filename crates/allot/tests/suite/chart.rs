@@ -100,12 +100,23 @@ fn in_cluster_host_gets_the_rules_of_a_host() {
 #[ignore = "needs Helm"]
 fn values_of_the_host_become_its_flags() {
     embedded_only!("it needs no API server");
-    let objects =
-        render("inClusterHost=true,host.domain=a.example,host.sharedServices={data/db},host.extraArgs={--yes}");
+    let objects = render(
+        r"inClusterHost=true,host.domain=a.example,host.sharedSecrets={a/b\,for=c},host.sharedServices={data/db},host.extraArgs={--yes}",
+    );
     let container = &find(&objects, "Deployment")["spec"]["template"]["spec"]["containers"][0];
     let args = items(&container["args"]).iter().filter_map(Value::as_str);
     let flags: Vec<&str> = args.filter_map(|arg| arg.strip_prefix("--in-cluster-host-flag=")).collect();
-    assert_eq!(flags, ["--domain=a.example", "--shared-service=", "--shared-service=data/db", "--yes"]);
+    assert_eq!(
+        flags,
+        [
+            "--domain=a.example",
+            "--shared-secret=",
+            "--shared-secret=a/b,for=c",
+            "--shared-service=",
+            "--shared-service=data/db",
+            "--yes"
+        ]
+    );
 }
 
 #[test]

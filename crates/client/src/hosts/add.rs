@@ -23,6 +23,7 @@ use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
+use super::offers::{self, OfferChanges, WITHDRAWAL_NOTE, withdraws_credentials};
 use super::opening::withdrawal_status;
 use super::survey::Survey;
 use super::target::{HostTarget, cluster_uid};
@@ -74,8 +75,7 @@ pub struct Settings {
     pub preloaded_images: Vec<String>,
     /// Whether the user accepts that a withdrawn freedom stops Pods.
     pub stops_pods: bool,
-    /// Each is a namespace and a name, which are added. An empty pair removes the others.
-    pub shared_services: Vec<(String, String)>,
+    pub offers: OfferChanges,
     pub traffic: Traffic,
     /// The labels that state the location. `None` removes one.
     pub labels: BTreeMap<String, Option<String>>,
@@ -95,22 +95,6 @@ impl Settings {
             return false;
         }
         if owner.serves_tenants { self.keep.is_some() } else { self.serves_tenants() }
-    }
-
-    /// Returns the new `spec.sharedServices`. An entry that stays keeps its restrictions.
-    fn shared_services_of(&self, existing: Option<&HostConfig>) -> Value {
-        let mut kept = existing.map(|host| host.spec.shared_services.clone()).unwrap_or_default();
-        if self.shared_services.contains(&Default::default()) {
-            kept.retain(|it| self.shared_services.contains(&(it.namespace.clone(), it.name.clone())));
-        }
-
-        let mut services: Vec<Value> = kept.iter().map(|it| json!(it)).collect();
-        for (namespace, name) in self.shared_services.iter().filter(|(_, name)| !name.is_empty()) {
-            if !kept.iter().any(|it| it.namespace == *namespace && it.name == *name) {
-                services.push(json!({"namespace": namespace, "name": name}));
-            }
-        }
-        Value::Array(services)
     }
 
     /// Adds the changes of `spec.owner` to a merge patch of the spec.
@@ -156,6 +140,9 @@ impl Addition<'_> {
     /// Installs the role, writes the platform's objects and waits for the results of the checks.
     pub fn run<'a>(&'a self, scope: &'a Scope) -> LocalBoxFuture<'a, Result<Added, Failure>> {
         Box::pin(async move {
+            let api = Api::<HostConfig>::all(scope.platform.client.clone());
+            let before = api.get_opt(self.name).await.map_err(|error| failed(self.name, &error))?;
+
             let mut traffic = &self.settings.traffic;
             // The other settings apply at once, and the owner's freedoms can publish objects too.
             let unchanged = Traffic { publishes_inactive: traffic.publishes_inactive, ..Traffic::default() };
@@ -179,6 +166,9 @@ impl Addition<'_> {
             let listener = host_features::describe_listener(&host);
             let mut warnings = host_features::warnings(&host);
             warnings.extend(self.settings.traffic.warnings());
+            if before.is_some_and(|before| withdraws_credentials(&before.spec, &host.spec)) {
+                warnings.push(WITHDRAWAL_NOTE.to_owned());
+            }
             Ok(Added { summary, features, listener, warnings })
         })
     }
@@ -310,7 +300,7 @@ impl Addition<'_> {
                 spec["host"]["clusterRef"] = json!({"name": name, "namespace": namespace});
             }
         }
-        let Settings { allow_unisolated, storage_classes, image_pull_secrets, shared_services, .. } = &self.settings;
+        let Settings { allow_unisolated, storage_classes, image_pull_secrets, offers, .. } = &self.settings;
         let texts = [
             ("platformAddress", &self.settings.platform_address),
             ("listenAddress", &self.settings.listen_address),
@@ -336,9 +326,7 @@ impl Addition<'_> {
                 spec[field] = json!(Vec::from_iter(names.iter().filter(|name| !name.is_empty())));
             }
         }
-        if !shared_services.is_empty() {
-            spec["sharedServices"] = self.settings.shared_services_of(existing);
-        }
+        offers.add_to(&mut spec, &existing.map(|host| host.spec.clone()).unwrap_or_default());
         spec
     }
 
@@ -382,7 +370,13 @@ impl Addition<'_> {
                 return WaitStatus::Pending(format!("waiting for the check {name}{separator}{message}"));
             }
 
-            if summary.failure().is_some() { WaitStatus::Done } else { withdrawal_status(host) }
+            if summary.failure().is_some() {
+                return WaitStatus::Done;
+            }
+            if offers::awaits_check(host) {
+                return WaitStatus::Pending("waiting for the check Offers".to_owned());
+            }
+            withdrawal_status(host)
         };
         until(api, self.name, scope.deadline(), check).await.map_err(|failure| {
             anyhow!(
