@@ -8,6 +8,7 @@ mod faults;
 mod hosts;
 mod isolation;
 mod lifecycle;
+mod offers;
 mod operators;
 mod platform;
 mod private_images;

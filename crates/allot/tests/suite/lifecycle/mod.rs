@@ -13,6 +13,7 @@ mod locations;
 mod losses;
 mod maintenance;
 mod moves;
+mod offers;
 mod quotas;
 mod simulated_volumes;
 mod sleep;

@@ -8,6 +8,7 @@ mod host_faults;
 mod idle_times;
 mod listener;
 mod preview;
+mod protection;
 mod writes;
 
 use std::net::{Ipv4Addr, SocketAddrV4};
