@@ -10,7 +10,8 @@ use crate::harness::{ALLOT, Kubectl, Process, allot, has_add_ons, output};
 use crate::helm;
 use crate::virtual_clusters::import_images;
 
-const VALUES: &str = "--set=inClusterHost=true";
+/// The sandbox has no registry.
+const VALUES: &str = "--set=inClusterHost=true,host.extraArgs={--preloaded-image=*}";
 const CONTAINER: &str = "get pod db-0 -o jsonpath={..containerStatuses[*].containerID}";
 
 fn shell(cluster: &Kubectl, script: &str) -> String {
@@ -28,8 +29,8 @@ fn erase_platform(system: &Kubectl) {
         kubectl delete "$crd"
     done"#;
     shell(system, script);
-    system.run("delete namespaces allot-planes allot-clusters garden-shop garden-bank --request-timeout=0");
-    system.run("delete pvc,configmaps,leases --all --request-timeout=0");
+    system.run("delete namespaces allot-planes allot-clusters garden-shop garden-bank --ignore-not-found --timeout=1m --request-timeout=0");
+    system.run("delete pvc,configmaps,leases --all --timeout=1m --request-timeout=0");
     if helm::is_on_etcd() {
         helm::etcdctl("del");
     }
