@@ -97,7 +97,7 @@ where
 }
 
 /// Lists like [`list_with`] with a custom page size, for large objects.
-pub(crate) async fn list_paged<K, T, R>(
+pub async fn list_paged<K, T, R>(
     platform: &PlatformClient,
     namespace: Option<&str>,
     page: u32,

@@ -10,6 +10,8 @@ use allotment_core::write::ObjectKey;
 use allotment_store::{Entry, Tenant};
 use allotment_views::host::HostUsage;
 
+/// One page of parsed Clusters is most of the memory that a backup needs.
+const PAGE_SIZE: u32 = 250;
 const ADVICE: &str = "To save a cluster's data, run `allot create snapshot NAME --cluster CLUSTER --with-volumes`, and \
     then `allot export snapshot NAME FILE`.";
 
@@ -20,8 +22,8 @@ pub(super) struct MissingVolumes(BTreeSet<String>);
 impl MissingVolumes {
     pub(super) async fn of_platform(platform: &PlatformClient) -> Result<Self, ListError> {
         let mut missing = MissingVolumes::default();
-        // Keeping only the names saves most of the command's memory on a large platform.
-        let clusters = listing::list_with::<Cluster, Cluster, _>(platform, None, |it| describe_cluster(&it), |_| {});
+        let clusters =
+            listing::list_paged::<Cluster, Cluster, _>(platform, None, PAGE_SIZE, |it| describe_cluster(&it), |_| {});
         missing.0.extend(clusters.await?.into_iter().flatten());
         listing::all(platform, None).await?.iter().for_each(|snapshot| missing.add_snapshot(snapshot));
         Ok(missing)
