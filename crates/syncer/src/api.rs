@@ -13,9 +13,9 @@ use http::{Method, Request};
 use kube::{Client, Error, Result};
 use tokio::sync::Semaphore;
 
-use crate::translate::identity::LIFETIME_SECS;
-
 pub(crate) const FIELD_MANAGER: &str = "allot-syncer";
+/// The token of a cloud identity outlives its Pod and a withdrawal, so this is the longest that either takes to apply.
+pub(crate) const TOKEN_LIFETIME_SECS: i64 = 3600;
 const METADATA_LIST: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
 
 #[derive(Clone)]
@@ -107,7 +107,7 @@ impl Api {
         let audiences: Vec<Value> = audience.into_iter().map(Value::from).collect();
         let request = json!({
             "apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest",
-            "spec": {"audiences": audiences, "expirationSeconds": LIFETIME_SECS},
+            "spec": {"audiences": audiences, "expirationSeconds": TOKEN_LIFETIME_SECS},
         });
         let path = format!("{}/token", Kind::ServiceAccount.path(namespace, account));
         self.send(Method::POST, &path, Some(request)).await

@@ -8,8 +8,8 @@ use base64::engine::general_purpose::STANDARD;
 use jiff::SignedDuration;
 
 use super::{Result, Scope};
-use crate::api::code;
-use crate::translate::identity::{IDENTITY, Identity, LIFETIME_SECS, TOKEN_KEY, describe_unmatched};
+use crate::api::{TOKEN_LIFETIME_SECS, code};
+use crate::translate::identity::{IDENTITY, Identity, TOKEN_KEY, describe_unmatched};
 
 /// The time after which a token that the host has refused is requested again.
 const REFUSAL_RETRY_SECS: i64 = 60;
@@ -71,7 +71,7 @@ impl<'a> Scope<'a> {
         }
 
         // The host can shorten the lifetime.
-        let lifetime = SignedDuration::from_secs(LIFETIME_SECS);
+        let lifetime = SignedDuration::from_secs(TOKEN_LIFETIME_SECS);
         let granted = response.time("status.expirationTimestamp").map(|end| self.now().duration_until(end));
         Ok(granted.unwrap_or(lifetime).min(lifetime))
     }

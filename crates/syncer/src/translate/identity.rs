@@ -16,8 +16,6 @@ use crate::views::{Container, Metadata};
 pub(crate) const IDENTITY: &str = "virtual.allotment.dev/identity";
 /// The name of the volume, and the token's key in the Secret.
 pub(crate) const TOKEN_KEY: &str = "allot-identity";
-/// A token outlives its Pod and a withdrawal, so this is the longest that either takes to apply.
-pub(crate) const LIFETIME_SECS: i64 = 3600;
 
 /// An identity that has passed the host's check.
 #[derive(Clone, Debug, PartialEq, Eq)]
