@@ -72,7 +72,6 @@ async fn offer_config_map(fixture: &Fixture, host: &User) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn secret_follows_the_host_for_its_team_only() {
-    kube_apiserver_in_soak!();
     let mut fixture = Fixture::new().await;
     let (host, on_host) = add_host(&fixture).await;
     fixture.operate_until("create host lab --shared-secret data/db", 1, "must name the teams that get it").await;
